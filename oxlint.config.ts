@@ -1,6 +1,6 @@
 import { defineConfig, type OxlintOverride } from "oxlint";
 
-/** Each folder of src, and the folders it may import. Its picture is docs/architecture.md. */
+/** Each folder of src, and the folders it may import. Its picture is docs/development/architecture.md. */
 export const allowedImports: Record<string, readonly string[]> = {
   core: [],
   api: ["core"],
@@ -8,27 +8,45 @@ export const allowedImports: Record<string, readonly string[]> = {
   runtime: ["core", "api"],
   kube: ["core", "api", "runtime"],
   postgres: ["core", "api", "runtime"],
-  store: ["core", "api", "runtime", "kube", "postgres"],
+  "token-store": ["core", "api", "runtime", "kube", "postgres"],
   boundary: ["core", "api", "runtime", "kube", "postgres"],
-  task: ["core", "api", "runtime", "kube"],
-  coordinator: ["core", "api", "runtime", "kube", "store", "boundary", "task"],
-  controller: ["core", "api", "runtime", "kube", "store", "boundary", "task"],
-  webhook: ["core", "api", "runtime", "kube", "store", "boundary"],
+  "task-store": ["core", "api", "runtime", "kube"],
+  coordinator: ["core", "api", "runtime", "kube", "token-store", "boundary", "task-store"],
+  controller: ["core", "api", "runtime", "kube", "token-store", "boundary", "task-store"],
+  webhook: ["core", "api", "runtime", "kube", "token-store", "boundary"],
+  certificates: ["core", "api", "runtime", "kube"],
   holder: ["core", "api", "runtime"],
   agent: ["holder", "core", "api", "runtime"],
   ledger: ["core", "api", "runtime", "postgres"],
   gateway: ["ledger", "holder", "core", "api", "runtime"],
   client: ["holder", "ledger", "core", "api", "runtime"],
   cli: ["manifests", "holder", "kube", "postgres", "boundary", "ledger", "core", "api", "runtime"],
-  dev: [
+  server: [
     "core",
     "api",
     "runtime",
     "kube",
     "postgres",
-    "store",
+    "token-store",
     "boundary",
-    "task",
+    "task-store",
+    "coordinator",
+    "controller",
+    "certificates",
+    "webhook",
+    "ledger",
+    "gateway",
+  ],
+  dev: [
+    "server",
+    "core",
+    "api",
+    "runtime",
+    "kube",
+    "postgres",
+    "token-store",
+    "boundary",
+    "task-store",
     "coordinator",
     "controller",
     "holder",
@@ -62,8 +80,8 @@ const importRules = (folder: string): OxlintOverride => {
   const forbidden = folders.filter((other) => other !== folder && !allowedImports[folder]?.includes(other));
   const patterns = [
     {
-      group: [...forbidden.map((other) => `**/${other}/**`), "**/main.ts"],
-      message: `src/${folder} may not import this folder: see docs/architecture.md.`,
+      regex: `^(\\.\\./)+(src/)?(${forbidden.join("|")})/|/main\\.ts$`,
+      message: `src/${folder} may not import this folder: see docs/development/architecture.md.`,
     },
     ...Object.entries(owned)
       .filter(([, owner]) => owner !== folder)

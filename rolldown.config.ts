@@ -85,8 +85,8 @@ export default defineConfig({
   // Most of it is one class for each kind of Kubernetes, which nobody asks for.
   treeshake: { moduleSideEffects: [{ test: /[\\/]@kubernetes[\\/]client-node[\\/]/, sideEffects: false }] },
   plugins: [
-    texts("src/postgres/sqlfile.ts", "src/postgres", ".sql"),
-    texts("src/cli/runbook.ts", "docs/runbook", ".md"),
+    texts("src/postgres/sql-file.ts", "src/postgres", ".sql"),
+    texts("src/cli/commands/runbook.ts", "docs/runbook", ".md"),
     billOfMaterials,
   ],
   output: {

@@ -78,8 +78,8 @@ export const main = async (): Promise<void> => {
       serves = true;
       // Only the long-running process has use for all that it is made of.
       const [{ readControllerConfig }, { serve }, { loadKubeConfig }, { makeTransport }] = await Promise.all([
-        import("./config.ts"),
-        import("./serve.ts"),
+        import("./server/config.ts"),
+        import("./server/serve.ts"),
         import("./kube/config.ts"),
         import("./kube/transport.ts"),
       ]);
@@ -98,8 +98,8 @@ export const main = async (): Promise<void> => {
       serves = true;
       const [{ readGatewayConfig }, { serveGateway }, { loadKubeConfig }, { makeTransport }] =
         await Promise.all([
-          import("./config.ts"),
-          import("./servegateway.ts"),
+          import("./server/config.ts"),
+          import("./server/serve-gateway.ts"),
           import("./kube/config.ts"),
           import("./kube/transport.ts"),
         ]);

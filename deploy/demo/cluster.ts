@@ -3,7 +3,7 @@ import path from "node:path";
 import { runInBox } from "../../test/harness/local-cluster/box.ts";
 import { exec } from "../../test/harness/local-cluster/exec.ts";
 import { lacks, thisMachine } from "../../test/harness/runner/machine.ts";
-import { playOnApiServer } from "./apiserver.ts";
+import { playOnApiServer } from "./api-server.ts";
 
 /** What else there is, for who would rather not wait for a build. */
 const otherWays = async (): Promise<string[]> => {

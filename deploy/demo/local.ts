@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import type { DevEvent } from "../../src/dev/server.ts";
-import type { DevServer } from "../../src/runtime/devserver.ts";
-import { columns } from "../../src/cli/text.ts";
+import type { DevServer } from "../../src/runtime/dev-server.ts";
+import { columns } from "../../src/cli/output/text.ts";
 import { command, fenceline, indented, run, step, unlessStopped, until } from "./screen.ts";
 import { leaseSeconds, play, resource } from "./story.ts";
 

@@ -3,7 +3,7 @@
  * and in RAM, so they are written at once: each promise of the file system would leave memory behind for a later collection.
  */
 import path from "node:path";
-import { skippedFile } from "../api/agentconfig.ts";
+import { skippedFile } from "../api/agent-config.ts";
 import { fs } from "../runtime/builtin.ts";
 
 /** `mode`: of the file. */

@@ -2,10 +2,10 @@
  * `fenceline agent gate`: an init container after the agent. A sidecar cannot fail its pod; this one ends with 0 when every
  * right is held, and else with the reason, so that `wait: Fail` and a wait-timeout are what they say.
  */
-import { agentEnv, localPort } from "../api/agentconfig.ts";
+import { agentEnv, localPort } from "../api/agent-config.ts";
 import { http } from "../runtime/builtin.ts";
 import type { Clock } from "../runtime/clock.ts";
-import type { HoldFailure } from "./podholds.ts";
+import type { HoldFailure } from "./pod-holds.ts";
 
 /** Exit codes of the command line. */
 const codes: Record<HoldFailure["kind"], number> = { busy: 3, lost: 4, failed: 1, unreachable: 6 };

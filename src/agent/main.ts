@@ -3,22 +3,22 @@
  * may import is small, because it stands beside every worker.
  */
 import path from "node:path";
-import { AgentConfigError, lostExitCode, readAgentConfig } from "../api/agentconfig.ts";
+import { AgentConfigError, lostExitCode, readAgentConfig } from "../api/agent-config.ts";
 import { makeCoordinatorClient } from "../holder/client.ts";
 import { makeHolder } from "../holder/holder.ts";
-import { makeTaskClient } from "../holder/taskclient.ts";
+import { makeTaskClient } from "../holder/task-client.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
-import { makeHttpClient } from "../runtime/httpclient.ts";
+import { makeHttpClient } from "../runtime/http/client.ts";
 import { makeLifecycle, type ProcessLike } from "../runtime/lifecycle.ts";
-import { makeLineLogger } from "../runtime/linelogger.ts";
+import { makeLineLogger } from "../runtime/line-logger.ts";
 import type { Moments } from "../runtime/moment.ts";
 import { makeAppFiles, makeSkipNote } from "./files.ts";
-import { serveLocalApi } from "./localapi.ts";
-import { openSavedHolds } from "./savedholds.ts";
+import { serveLocalApi } from "./local-api.ts";
+import { openSavedHolds } from "./saved-holds.ts";
 import { serveProbes } from "./probes.ts";
-import { makePodHolds } from "./podholds.ts";
-import { makePodTask } from "./podtask.ts";
-import { makeResourceHold } from "./resourcehold.ts";
+import { makePodHolds } from "./pod-holds.ts";
+import { makePodTask } from "./pod-task.ts";
+import { makeResourceHold } from "./resource-hold.ts";
 import { messageOf } from "../core/message.ts";
 
 export interface AgentEnvironment {

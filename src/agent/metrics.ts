@@ -1,6 +1,6 @@
 /** What Prometheus may scrape from an agent, written by hand: a library for two numbers would be most of its memory. */
 import type { HoldState } from "../core/hold.ts";
-import type { PodHolds } from "./podholds.ts";
+import type { PodHolds } from "./pod-holds.ts";
 
 const states = ["waiting", "held", "uncertain", "lost", "released"] as const satisfies HoldState[];
 

@@ -1,9 +1,9 @@
 /** What the kubelet and Prometheus ask, on the pod's address: health, and nothing that is worth hiding. */
 import type { ServerResponse } from "node:http";
-import { probePaths, startedPath } from "../api/agentconfig.ts";
-import { type PlainServer, servePlain } from "../runtime/plainserver.ts";
+import { probePaths, startedPath } from "../api/agent-config.ts";
+import { type PlainServer, servePlain } from "../runtime/http/plain-server.ts";
 import { metricsText } from "./metrics.ts";
-import type { PodHolds } from "./podholds.ts";
+import type { PodHolds } from "./pod-holds.ts";
 
 const answer = (response: ServerResponse, status: number, text: string): void => {
   response.writeHead(status, {

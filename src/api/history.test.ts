@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Transfer } from "./fencedresource.ts";
+import type { Transfer } from "./fenced-resource.ts";
 import { type HistoryEntry, historyOf } from "./history.ts";
 
 const entry = (holder: string, more: Partial<HistoryEntry>): HistoryEntry => ({

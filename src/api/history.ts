@@ -1,6 +1,6 @@
 /** Who held a resource: as people, scripts, log lines and the database read it. Pure. */
 import { z } from "zod";
-import type { FencedResourceStatus, Transfer } from "./fencedresource.ts";
+import type { FencedResourceStatus, Transfer } from "./fenced-resource.ts";
 
 export const historyEntry = z.object({
   /** Identity of the holder: one for each time that it was granted. */

@@ -1,6 +1,6 @@
 /** Error answers: RFC 9457 `application/problem+json`, with a stable code. */
 import { z } from "zod";
-import { type ProblemCode, problems } from "./problemcodes.ts";
+import { type ProblemCode, problems } from "./problem-codes.ts";
 
 export { type ProblemCode, problems };
 

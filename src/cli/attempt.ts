@@ -5,14 +5,14 @@
  * that a script needs, and the answer says whether it was kept.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { checkpointMaxBytes } from "../api/agentconfig.ts";
+import { checkpointMaxBytes } from "../api/agent-config.ts";
 import type { Token } from "../core/token.ts";
 import { answerMs, releaseMs, settleMs } from "../holder/backoff.ts";
 import { makeCheckpointWriter } from "../holder/checkpoints.ts";
 import type { Reply } from "../holder/client.ts";
 import type { HolderAttempt } from "../holder/holder.ts";
-import { insist, type TaskClient, type Unanswered } from "../holder/taskclient.ts";
-import { readBody, servePlain } from "../runtime/plainserver.ts";
+import { insist, type TaskClient, type Unanswered } from "../holder/task-client.ts";
+import { readBody, servePlain } from "../runtime/http/plain-server.ts";
 import type { CliDeps } from "./deps.ts";
 import { exitCode, type FailureKind, signalCode } from "./errors.ts";
 

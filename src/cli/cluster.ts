@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { makeKubeClient } from "../kube/client.ts";
 import { type KubeSource, loadKubeConfig } from "../kube/config.ts";
-import { makePortForward, type PortForward } from "../kube/portforward.ts";
+import { makePortForward, type PortForward } from "../kube/port-forward.ts";
 import { makeTransport } from "../kube/transport.ts";
 import type { KubeClient, Transport } from "../kube/types.ts";
 import type { CliDeps } from "./deps.ts";

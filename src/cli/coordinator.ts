@@ -2,18 +2,18 @@
 import { readFileSync, statSync } from "node:fs";
 import { audience, systemService } from "../api/names.ts";
 import { peopleText } from "../api/text.ts";
-import { tokenRequest, tokenRequestPath } from "../api/tokenrequest.ts";
+import { tokenRequest, tokenRequestPath } from "../api/token-request.ts";
 import { after, type MonoTime } from "../core/time.ts";
 import { type CoordinatorClient, makeCoordinatorClient, type Reply } from "../holder/client.ts";
-import { makeTaskClient, type TaskClient } from "../holder/taskclient.ts";
+import { makeTaskClient, type TaskClient } from "../holder/task-client.ts";
 import { KubeError } from "../kube/errors.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
-import { bearerPattern, type HttpClient, makeHttpClient, NoAnswer } from "../runtime/httpclient.ts";
+import { bearerPattern, type HttpClient, makeHttpClient, NoAnswer } from "../runtime/http/client.ts";
 import type { ClusterFlags } from "./cluster.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
-import { findDev } from "../runtime/devserver.ts";
+import { findDev } from "../runtime/dev-server.ts";
 import { notDev, useDev } from "./local.ts";
 import { messageOf } from "../core/message.ts";
 

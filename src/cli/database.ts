@@ -4,7 +4,7 @@ import { type Database, openFirst } from "../postgres/database.ts";
 import { parseDatabaseUrl } from "../postgres/url.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
-import { printable } from "./text.ts";
+import { printable } from "./output/text.ts";
 
 export interface DatabaseFlags {
   databaseUrlFile?: string;

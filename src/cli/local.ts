@@ -1,5 +1,5 @@
 /** Which commands speak to the `fenceline dev` of this machine: those that name nothing else. */
-import { type DevServer, findDev } from "../runtime/devserver.ts";
+import { type DevServer, findDev } from "../runtime/dev-server.ts";
 import type { CliDeps } from "./deps.ts";
 
 type DevLookupDeps = Pick<CliDeps, "env" | "stderr">;

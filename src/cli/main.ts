@@ -1,9 +1,9 @@
 /** The command line: runs what the arguments name, and says in one line what was wrong. */
 import { Command, CommanderError } from "commander";
-import { addCommands, type Ended } from "./commands.ts";
+import { addCommands, type Ended } from "./program.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError, exitCode, failureOf } from "./errors.ts";
-import { printable } from "./text.ts";
+import { printable } from "./output/text.ts";
 
 /** Runs the command that the arguments name. Resolves with the exit code; errors go to stderr in one line. */
 export const runCli = async (deps: CliDeps): Promise<number> => {
@@ -39,7 +39,7 @@ export const runCli = async (deps: CliDeps): Promise<number> => {
 
   // The shell adds words of its own, which are no arguments.
   if (deps.argv[0] === "complete") {
-    stdout.write((await import("./complete.ts")).complete(program, deps.env["COMP_LINE"] ?? ""));
+    stdout.write((await import("./commands/complete.ts")).complete(program, deps.env["COMP_LINE"] ?? ""));
     return 0;
   }
   try {

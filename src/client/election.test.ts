@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
-import { grantOf, makeFakeCoordinator, problemOf } from "../../test/support/fakecoordinator.ts";
+import { grantOf, makeFakeCoordinator, problemOf } from "../../test/support/fake-coordinator.ts";
 import { makeHolder } from "../holder/holder.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { lead } from "./election.ts";

@@ -6,7 +6,7 @@ import {
   grantOf,
   makeFakeCoordinator,
   problemOf,
-} from "../../test/support/fakecoordinator.ts";
+} from "../../test/support/fake-coordinator.ts";
 import { makeHolder } from "../holder/holder.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import {

@@ -8,11 +8,11 @@ import { hostname } from "node:os";
 import type { Guarantee } from "../core/resource.ts";
 import { makeCoordinatorClient } from "../holder/client.ts";
 import { type Holder, type HolderAttempt as Hold, makeHolder, type ReleaseEnd } from "../holder/holder.ts";
-import { HoldLost } from "../holder/right.ts";
+import { HoldLost } from "../holder/lease.ts";
 import type { NoGrant } from "../holder/wait.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
-import { findDev } from "../runtime/devserver.ts";
-import { makeHttpClient } from "../runtime/httpclient.ts";
+import { findDev } from "../runtime/dev-server.ts";
+import { makeHttpClient } from "../runtime/http/client.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { fenceRefusal, StaleToken } from "./refusal.ts";
 

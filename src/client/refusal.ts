@@ -12,7 +12,7 @@
  * | FNC07 | boundary_closed | wait until the controller opens it again |
  * | FNC08 | token_already_used | mode Once: it had its effect, maybe by a commit whose answer was lost |
  */
-import { guardRefusals } from "../api/problemcodes.ts";
+import { guardRefusals } from "../api/problem-codes.ts";
 
 /** Why the guard refused, as a word. */
 export type RefusalCode = (typeof guardRefusals)[keyof typeof guardRefusals];

@@ -16,11 +16,11 @@ import { claim, renewed, validCredit } from "../core/lease.ts";
 import { takeableAt } from "../core/observation.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { keyOf } from "../kube/leases.ts";
-import { type AcquireStep, again, done, formatTooNew, notOwner, refuse, notWritten } from "./answers.ts";
+import { type AcquireStep, again, done, formatTooNew, notOwner, refuse, notWritten } from "./responses.ts";
 import { advanceBoundary, resolveBoundary } from "./boundary.ts";
 import { commitGrant } from "./commit.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
-import { type CachedLease, readFresh, termAfter } from "./leasecache.ts";
+import { type CachedLease, readFresh, termAfter } from "./lease-cache.ts";
 
 /** One try, from step 1 on. Throws a KubeError where the API server does not answer a read. */
 export const tryAcquire = async (deps: CoordinatorDeps, acquisition: Acquisition): Promise<AcquireStep> => {

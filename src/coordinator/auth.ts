@@ -14,9 +14,9 @@ import {
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
-import { ProblemError } from "../runtime/httpserver.ts";
-import { makeLimitEach } from "../runtime/limiteach.ts";
-import { makeTtlCache } from "./ttlcache.ts";
+import { ProblemError } from "../runtime/http/server.ts";
+import { makeLimitEach } from "../runtime/limit-each.ts";
+import { makeTtlCache } from "./ttl-cache.ts";
 
 /** A caller that proved who it is. */
 export interface Principal {

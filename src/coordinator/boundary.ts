@@ -9,10 +9,10 @@ import { elapsed } from "../core/time.ts";
 import { renewAfterMs } from "../core/timing.ts";
 import { higher, type Token } from "../core/token.ts";
 import { keyOf } from "../kube/leases.ts";
-import { type AcquireStep, done, type Granted, type Refusal, refuse, unknownResource } from "./answers.ts";
-import { ceilingOf, reserveToken } from "./choosetoken.ts";
+import { type AcquireStep, done, type Granted, type Refusal, refuse, unknownResource } from "./responses.ts";
+import { ceilingOf, reserveToken } from "./choose-token.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
-import { type CachedLease, readFresh, termAfter } from "./leasecache.ts";
+import { type CachedLease, readFresh, termAfter } from "./lease-cache.ts";
 
 type UsableBoundary = Exclude<BoundaryAccess, { kind: "unready" }>;
 

@@ -2,11 +2,11 @@
 import { claim, grant } from "../core/lease.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import { type FencedLease, heldSeconds } from "../kube/leases.ts";
-import { type AcquireStep, again, done, notWritten } from "./answers.ts";
+import { type AcquireStep, again, done, notWritten } from "./responses.ts";
 import { advanceBoundary, type BoundAcquisition, unguarded } from "./boundary.ts";
-import { chooseToken } from "./choosetoken.ts";
+import { chooseToken } from "./choose-token.ts";
 import type { CoordinatorDeps } from "./deps.ts";
-import { type CachedLease, readFresh } from "./leasecache.ts";
+import { type CachedLease, readFresh } from "./lease-cache.ts";
 
 /** `freeSince` is when the resource could be taken, for the record of the hand-over. */
 export const commitGrant = async (

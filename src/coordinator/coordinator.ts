@@ -19,11 +19,11 @@ import {
   type Released,
   type Renewed,
   unknownResource,
-} from "./answers.ts";
+} from "./responses.ts";
 import type { CoordinatorDeps } from "./deps.ts";
-import { force, release, renew } from "./renewrelease.ts";
+import { force, release, renew } from "./renew-release.ts";
 import { draining, makeTurns } from "./turns.ts";
-import { makeWaitQueues, type WaitLimits } from "./waitqueue.ts";
+import { makeWaitQueues, type WaitLimits } from "./wait-queue.ts";
 
 export interface AcquireCall {
   resource: ResourceName;

@@ -4,8 +4,8 @@ import type { ResourceSpec } from "../core/resource.ts";
 import type { Leases, ResourceName } from "../kube/leases.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import type { Metrics } from "../runtime/metrics.ts";
-import type { SequenceStore } from "../store/port.ts";
-import type { LeaseCache } from "./leasecache.ts";
+import type { SequenceStore } from "../token-store/port.ts";
+import type { LeaseCache } from "./lease-cache.ts";
 
 /** FencedResources as this replica sees them. */
 export interface ResourceReader {

@@ -6,8 +6,8 @@ import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import { nameText, namespaceText, parse } from "../api/text.ts";
 import type { ResourceName } from "../kube/leases.ts";
-import { goneSignal, type HttpsApp, ProblemError } from "../runtime/httpserver.ts";
-import type { Granted, Refusal, Released, Renewed } from "./answers.ts";
+import { goneSignal, type HttpsApp, ProblemError } from "../runtime/http/server.ts";
+import type { Granted, Refusal, Released, Renewed } from "./responses.ts";
 import { type Auth, callerOf, type Principal } from "./auth.ts";
 import type { Coordinator } from "./coordinator.ts";
 

@@ -1,7 +1,7 @@
 /** FencedResources as the coordinator reads them, and what it answers who asks for the state of one. */
-import type { FencedResource } from "../api/fencedresource.ts";
+import type { FencedResource } from "../api/fenced-resource.ts";
 import type { StateAnswer } from "../api/http.ts";
-import { resourceSpec } from "../api/resourcespec.ts";
+import { resourceSpec } from "../api/resource-spec.ts";
 import { takeableAt } from "../core/observation.ts";
 import { fencedResourceKind } from "../kube/kinds.ts";
 import type { ResourceName } from "../kube/leases.ts";
@@ -10,7 +10,7 @@ import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Coordinator } from "./coordinator.ts";
 import type { ResourceReader } from "./deps.ts";
-import type { LeaseCache } from "./leasecache.ts";
+import type { LeaseCache } from "./lease-cache.ts";
 
 interface ResourceSource {
   client: Pick<KubeClient, "get">;

@@ -4,10 +4,10 @@ import type { ResourceSpec } from "../core/resource.ts";
 import { after, elapsed, type MonoTime } from "../core/time.ts";
 import { type FencedLease, keyOf, type ResourceName } from "../kube/leases.ts";
 import { tryAcquire } from "./acquire.ts";
-import { blockedBy, type Granted, nameOf, type Refusal, refuse, unknownResource } from "./answers.ts";
+import { blockedBy, type Granted, nameOf, type Refusal, refuse, unknownResource } from "./responses.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
-import { readFresh, retryJitterMs } from "./leasecache.ts";
-import type { Ticket, WaitQueues } from "./waitqueue.ts";
+import { readFresh, retryJitterMs } from "./lease-cache.ts";
+import type { Ticket, WaitQueues } from "./wait-queue.ts";
 
 /** After a write conflict: how long to wait for the watch to show the new Lease before it is read. */
 const watchLagMs = 250;

@@ -3,7 +3,7 @@ import { existsSync, linkSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
 import path from "node:path";
 import { messageOf } from "../core/message.ts";
 import { readIfThere } from "../postgres/machine.ts";
-import { isAlive } from "../runtime/devserver.ts";
+import { isAlive } from "../runtime/dev-server.ts";
 
 export interface FolderClaim {
   /** Another process that has it, and lives. */

@@ -7,7 +7,7 @@ import type { Boundary } from "../boundary/port.ts";
 import type { BoundaryDriver } from "../boundary/registry.ts";
 import type { AdmissionDeps } from "../gateway/admission.ts";
 import type { Gateway } from "../gateway/http.ts";
-import { addLedgerRoutes } from "../gateway/ledgerroutes.ts";
+import { addLedgerRoutes } from "../gateway/ledger-routes.ts";
 import type { GatewaySpec } from "../gateway/profiles.ts";
 import { makeMemoryLedger } from "../ledger/memory.ts";
 import { type Ledger, type LedgerEntry, standingOf } from "../ledger/port.ts";
@@ -17,7 +17,7 @@ import { openDatabase } from "../postgres/database.ts";
 import { migrate } from "../postgres/schema.ts";
 import { parseDatabaseUrl } from "../postgres/url.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
-import type { HttpsApp } from "../runtime/httpserver.ts";
+import type { HttpsApp } from "../runtime/http/server.ts";
 import type { Scratch } from "./scratch.ts";
 
 export interface DevEffects {

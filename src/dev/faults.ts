@@ -10,13 +10,13 @@
  * | `resume` | ends `pause` and `cut` | hears the truth |
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { DevFault } from "../api/devfaults.ts";
+import type { DevFault } from "../api/dev-faults.ts";
 import type { Term } from "../holder/wire.ts";
 import { attemptOf } from "../core/lease.ts";
 import { leaseKind } from "../kube/kinds.ts";
 import { keyOf, makeLeases, type ResourceName } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
-import type { HttpsApp } from "../runtime/httpserver.ts";
+import type { HttpsApp } from "../runtime/http/server.ts";
 
 /** One acquisition that called. */
 interface DevAttempt {

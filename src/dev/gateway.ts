@@ -5,7 +5,7 @@ import type { GatewaySpec } from "../gateway/profiles.ts";
 import { makeUpstreams } from "../gateway/upstream.ts";
 import type { Ledger } from "../ledger/port.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
-import type { HttpsApp } from "../runtime/httpserver.ts";
+import type { HttpsApp } from "../runtime/http/server.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { makeGatewayMetrics } from "../runtime/metrics.ts";
 

@@ -21,7 +21,7 @@ import { promisify } from "node:util";
 import { readIfThere } from "../postgres/machine.ts";
 import { messageOf } from "../core/message.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
-import { isAlive } from "../runtime/devserver.ts";
+import { isAlive } from "../runtime/dev-server.ts";
 import { findPrograms, suffix, unpackPostgres } from "./programs.ts";
 
 /** Of the package: the newest that has programs for Linux, macOS and Windows alike. */

@@ -1,6 +1,6 @@
 /** FencedResources with the Secrets that they name, and FencedTasks: declared in files, or made when first asked for. */
 import { z } from "zod";
-import type { FencedResource } from "../api/fencedresource.ts";
+import type { FencedResource } from "../api/fenced-resource.ts";
 import { apiVersion, group } from "../api/names.ts";
 import { resourceText } from "../api/text.ts";
 import { profileOf } from "../gateway/profiles.ts";
@@ -69,7 +69,7 @@ const checkBoundary = ({ boundary }: FencedResource["spec"]): void => {
     if ((boundary.type === type) !== (boundary[part] !== undefined))
       throw new Error(`spec.boundary.${part} goes with type: ${type}, which needs it: set both or neither`);
   if (boundary.gateway !== undefined && profileOf(boundary.gateway, {}) === undefined)
-    throw new Error(`there is no profile ${boundary.gateway.profile}: see docs/gateway.md`);
+    throw new Error(`there is no profile ${boundary.gateway.profile}: see docs/guides/gateway.md`);
 };
 
 /** A change of it has the controller look at a resource. */

@@ -1,8 +1,8 @@
 /** What `fenceline dev` answers beside the coordinator's API: faults, and the scratch boundary. */
-import { devFaults, isDevFault } from "../api/devfaults.ts";
+import { devFaults, isDevFault } from "../api/dev-faults.ts";
 import { problem } from "../api/problem.ts";
 import { parseToken } from "../core/token.ts";
-import { type HttpsApp, ProblemError } from "../runtime/httpserver.ts";
+import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { Faults } from "./faults.ts";
 import type { Scratch } from "./scratch.ts";

@@ -2,7 +2,7 @@
  * A boundary without a database: one text for each resource, which takes the newest token and refuses every other, by
  * the rules and with the codes of the guard in PostgreSQL (mode `Hold`).
  */
-import type { PostgresDriver } from "../boundary/driver.ts";
+import type { PostgresDriver } from "../boundary/postgres/driver.ts";
 import { type Advance, type Boundary, unissued } from "../boundary/port.ts";
 import type { HolderId } from "../core/lease.ts";
 import { noToken, type Token } from "../core/token.ts";

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import type { DevFault } from "../api/devfaults.ts";
+import type { DevFault } from "../api/dev-faults.ts";
 import { resourceText } from "../api/text.ts";
 import { type Client, connect } from "../client/holding.ts";
 import { fenceRefusal } from "../client/refusal.ts";

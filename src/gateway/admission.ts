@@ -1,9 +1,9 @@
 /** Who asks, for which resource, and may its upstream be asked: decided before anything of a request is used. */
 import type { FastifyRequest } from "fastify";
-import type { UpstreamProfile } from "../api/gatewayconfig.ts";
+import type { UpstreamProfile } from "../api/gateway-config.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
-import { ProblemError } from "../runtime/httpserver.ts";
+import { ProblemError } from "../runtime/http/server.ts";
 import { type GatewaySpec, profileOf } from "./profiles.ts";
 import { readTarget, type Target } from "./request.ts";
 import type { UpstreamRequest } from "./upstream.ts";
@@ -72,7 +72,7 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
     if (profile === undefined)
       throw refusal(
         "not_ready",
-        `${resource} names the profile ${spec.profile}, which the gateway does not know: see docs/gateway.md`,
+        `${resource} names the profile ${spec.profile}, which the gateway does not know: see docs/guides/gateway.md`,
       );
     return {
       resource,

@@ -10,7 +10,7 @@
  * | never left | 409, 422, 428, 503 | |
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { UpstreamProfile } from "../api/gatewayconfig.ts";
+import type { UpstreamProfile } from "../api/gateway-config.ts";
 import { problem } from "../api/problem.ts";
 import type { Effect } from "../core/effect.ts";
 import { type Answer, type Ledger, OutcomeUnknown } from "../ledger/port.ts";
@@ -18,12 +18,12 @@ import { ledgerRefusal } from "../ledger/refusal.ts";
 import { type EffectOutcome, type Run, runEffect, type SendSighting } from "../ledger/run.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { messageOf } from "../core/message.ts";
-import { goneSignal, ProblemError } from "../runtime/httpserver.ts";
+import { goneSignal, ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
 import type { GatewayMetrics } from "../runtime/metrics.ts";
 import type { Admitted } from "./admission.ts";
-import { type PassedAnswer, readKept, receive } from "./answer.ts";
-import { answerEffect, type Sent } from "./effectanswer.ts";
+import { type PassedAnswer, readKept, receive } from "./response.ts";
+import { answerEffect, type Sent } from "./effect-response.ts";
 import type { Probes } from "./probe.ts";
 import { endOf } from "./profiles.ts";
 import { type EffectRequest, readBody, readEffect, requestDigest, requestHeaders } from "./request.ts";

@@ -2,12 +2,12 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { paths } from "../api/http.ts";
 import { problem } from "../api/problem.ts";
-import { goneSignal, type HttpsApp, ProblemError } from "../runtime/httpserver.ts";
+import { goneSignal, type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import { type AdmissionDeps, makeAdmission } from "./admission.ts";
-import { give } from "./answer.ts";
+import { give } from "./response.ts";
 import { type EffectDeps, makeEffects } from "./effect.ts";
-import { unreachable } from "./effectanswer.ts";
-import { addLedgerRoutes } from "./ledgerroutes.ts";
+import { unreachable } from "./effect-response.ts";
+import { addLedgerRoutes } from "./ledger-routes.ts";
 import { makeProbes } from "./probe.ts";
 import { endToEnd, requestHeaders } from "./request.ts";
 import { NoUpstream } from "./upstream.ts";

@@ -7,13 +7,13 @@
  * | 404, or an empty list on the way to `field` | rejected, where `absent` says so and no request can be on its way any more |
  * | anything else, or nothing | still unknown |
  */
-import type { UpstreamProfile } from "../api/gatewayconfig.ts";
+import type { UpstreamProfile } from "../api/gateway-config.ts";
 import type { EffectState } from "../core/effect.ts";
 import { messageOf } from "../core/message.ts";
 import { type EffectName, type Ledger, type LedgerEntry, standingOf } from "../ledger/port.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
-import { type KeptAnswer, type PassedAnswer, readKept, receive } from "./answer.ts";
+import { type KeptAnswer, type PassedAnswer, readKept, receive } from "./response.ts";
 import { fieldAt, parseJson } from "./request.ts";
 import type { UpstreamHeaders, UpstreamRequest, Upstreams } from "./upstream.ts";
 

@@ -11,8 +11,8 @@
  *
  * Neither has a request that finds by such a key what was done: there is no probe for them.
  */
-import type { FencedResourceSpec } from "../api/fencedresource.ts";
-import { type UpstreamProfile, upstreamProfile } from "../api/gatewayconfig.ts";
+import type { FencedResourceSpec } from "../api/fenced-resource.ts";
+import { type UpstreamProfile, upstreamProfile } from "../api/gateway-config.ts";
 import type { SendEnd } from "../core/effect.ts";
 
 const hour = 3600;

@@ -6,7 +6,7 @@ import { nameText, namespaceText, shown, tokenCodec } from "../api/text.ts";
 import type { Token } from "../core/token.ts";
 import { digestOf } from "../ledger/digest.ts";
 import { missingValue } from "../ledger/port.ts";
-import { ProblemError } from "../runtime/httpserver.ts";
+import { ProblemError } from "../runtime/http/server.ts";
 import type { UpstreamHeaders } from "./upstream.ts";
 
 export interface Target {

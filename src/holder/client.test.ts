@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { makeFakeClock } from "../../test/support/clock.ts";
 import { problem } from "../api/problem.ts";
 import type { Token } from "../core/token.ts";
-import { type HttpClient, type JsonRequest, NoAnswer } from "../runtime/httpclient.ts";
+import { type HttpClient, type JsonRequest, NoAnswer } from "../runtime/http/client.ts";
 import { makeCoordinatorClient } from "./client.ts";
 
 const attempt = "0f8fad5b-d9cb-469f-a165-70867728950e";

@@ -2,7 +2,7 @@
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import type { Clock } from "../runtime/clock.ts";
-import { type HttpClient, type JsonAnswer, NoAnswer } from "../runtime/httpclient.ts";
+import { type HttpClient, type JsonAnswer, NoAnswer } from "../runtime/http/client.ts";
 import { type ProblemAnswer, readForce, readGrant, readProblem, readRelease, readTerm } from "./wire.ts";
 
 /**

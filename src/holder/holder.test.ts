@@ -7,10 +7,10 @@ import {
   makeFakeCoordinator,
   problemOf,
   termOf,
-} from "../../test/support/fakecoordinator.ts";
+} from "../../test/support/fake-coordinator.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { type HolderAttempt, makeHolder } from "./holder.ts";
-import { HoldLost, type HoldView } from "./right.ts";
+import { HoldLost, type HoldView } from "./lease.ts";
 import type { HoldOptions } from "./wait.ts";
 
 interface Bench {

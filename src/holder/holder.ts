@@ -20,7 +20,7 @@ import {
   renewRetryMs,
   settleMs,
 } from "./backoff.ts";
-import { type HoldNotes, type HoldView, makeRight } from "./right.ts";
+import { type HoldNotes, type HoldView, makeRight } from "./lease.ts";
 import {
   type AcquireAnswer,
   type HoldOptions,

@@ -9,7 +9,7 @@ import {
   problemOf,
   type Said,
   termOf,
-} from "../../test/support/fakecoordinator.ts";
+} from "../../test/support/fake-coordinator.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { makeHolder } from "./holder.ts";
 import type { HoldOptions, WaitEnd } from "./wait.ts";

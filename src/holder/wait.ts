@@ -4,7 +4,7 @@ import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import type { Reply } from "./client.ts";
 import { acquireRetryMs, longestPollMs, settleMs } from "./backoff.ts";
-import type { Right } from "./right.ts";
+import type { Right } from "./lease.ts";
 import type { Grant, ProblemAnswer } from "./wire.ts";
 
 export interface HoldOptions {

@@ -2,7 +2,7 @@
  * The coordinator's answers, read by hand: an agent beside every pod has no room for a schema library. Shapes and codes
  * are those of src/api; what is not understood is `undefined`, never an error.
  */
-import type { ProblemCode } from "../api/problemcodes.ts";
+import type { ProblemCode } from "../api/problem-codes.ts";
 import { type LossReason, parseLossReason } from "../core/loss.ts";
 import { type Guarantee, guarantees } from "../core/resource.ts";
 import { parseToken, type Token } from "../core/token.ts";

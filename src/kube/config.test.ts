@@ -6,7 +6,7 @@ import { stringify } from "yaml";
 import { makeFakeClock } from "../../test/support/clock.ts";
 import { makeCertificate } from "../../test/harness/fault-proxy/certificate.ts";
 import { type KubeSource, loadKubeConfig } from "./config.ts";
-import { fileTrouble } from "./credentials.ts";
+import { fileTrouble } from "./auth/credentials.ts";
 import { KubeError } from "./errors.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kubeconfig-"));

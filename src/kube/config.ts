@@ -15,7 +15,7 @@ import {
   userEntrySchema,
 } from "../api/kubeconfig.ts";
 import type { Clock } from "../runtime/clock.ts";
-import { makeAuthProvider } from "./authprovider.ts";
+import { makeAuthProvider } from "./auth/auth-provider.ts";
 import {
   type Credentials,
   type CredentialSource,
@@ -24,9 +24,9 @@ import {
   type Headers,
   makeCredentials,
   type Pem,
-} from "./credentials.ts";
+} from "./auth/credentials.ts";
 import { KubeError } from "./errors.ts";
-import { makePlugin, type Plugin } from "./plugin.ts";
+import { makePlugin, type Plugin } from "./auth/plugin.ts";
 import { proxyFor } from "./proxy.ts";
 
 export type KubeSource =

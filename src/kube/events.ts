@@ -13,7 +13,7 @@ import { after, elapsed, type MonoTime, type WallTime } from "../core/time.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import { kindOf } from "./kinds.ts";
-import { makeQueue } from "./queue.ts";
+import { makeQueue } from "./work-queue.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "./types.ts";
 
 /** What an event is about. */

@@ -1,7 +1,7 @@
 import type { Definition } from "../api/crd.ts";
-import { fencedResourceDefinition, parseFencedResource } from "../api/fencedresource.ts";
-import { fencedSequenceDefinition, parseFencedSequence } from "../api/fencedsequence.ts";
-import { fencedTaskDefinition, parseFencedTask } from "../api/fencedtask.ts";
+import { fencedResourceDefinition, parseFencedResource } from "../api/fenced-resource.ts";
+import { fencedSequenceDefinition, parseFencedSequence } from "../api/fenced-sequence.ts";
+import { fencedTaskDefinition, parseFencedTask } from "../api/fenced-task.ts";
 import {
   attemptPodSchema,
   configMapSchema,

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom } from "../../test/support/clock.ts";
-import { type Fate, makeLeaseServer } from "../../test/support/leaseserver.ts";
+import { type Fate, makeLeaseServer } from "../../test/support/lease-server.ts";
 import { makeLogger } from "../runtime/logger.ts";
 import { makeElection } from "./leader.ts";
 

@@ -1,6 +1,6 @@
 import { type Dispatcher, Pool, ProxyAgent, Socks5ProxyAgent } from "undici";
 import type { Access } from "./config.ts";
-import type { Credential } from "./credentials.ts";
+import type { Credential } from "./auth/credentials.ts";
 
 /** Below the 90 s or more after which an API server closes idle connections: we close first, so no request races it. */
 const idleMs = 60_000;

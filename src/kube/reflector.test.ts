@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
-import { failure, hang, makeListWatchServer, reset } from "../../test/support/kube/listwatch.ts";
+import { failure, hang, makeListWatchServer, reset } from "../../test/support/kube/list-watch.ts";
 import type { LeaseObject } from "../api/lease.ts";
 import type { Logger } from "../runtime/logger.ts";
 import type { Change } from "./cache.ts";

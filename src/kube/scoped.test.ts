@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
-import { failure, makeListWatchServer } from "../../test/support/kube/listwatch.ts";
+import { failure, makeListWatchServer } from "../../test/support/kube/list-watch.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { leaseKind } from "./kinds.ts";
 import { makeReflector } from "./reflector.ts";

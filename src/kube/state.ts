@@ -1,4 +1,4 @@
-import type { FencedResource } from "../api/fencedresource.ts";
+import type { FencedResource } from "../api/fenced-resource.ts";
 import type { StateAnswer } from "../api/http.ts";
 import { grantedToken } from "../core/lease.ts";
 import { wallTime } from "../core/time.ts";

@@ -1,5 +1,5 @@
 /** What the guard said where the ledger was written through our own connections. */
-import { guardRefusals } from "../api/problemcodes.ts";
+import { guardRefusals } from "../api/problem-codes.ts";
 import { DatabaseError } from "../postgres/errors.ts";
 
 export interface LedgerRefusal {
@@ -15,7 +15,7 @@ const isOurs = (sqlstate: string): sqlstate is keyof typeof guardRefusals => sql
 const advice: Record<LedgerRefusal["code"], string> = {
   stale_fencing_token: "a higher token was granted: stop, and never try again with this one",
   missing_fencing_token: "send the token that you were granted",
-  unknown_resource: "the ledger's database knows no such resource: see docs/gateway.md",
+  unknown_resource: "the ledger's database knows no such resource: see docs/guides/gateway.md",
   token_never_issued: "the token is above every one that was granted: read it again",
   issuer_mismatch: "another cluster issues the tokens of this resource",
   boundary_closed: "the ledger's database was restarted or restored: wait until it is opened again",

@@ -118,7 +118,7 @@ export const alertRules = (): string => {
 export const runbookIndex = (): string =>
   [
     "# Runbook",
-    "One page for each [alert](../operate.md#alerts): what it means, whom it hurts, how to find the cause, and what to do. `kubectl fence runbook` prints it, by the name of the alert or by a code of `doctor` that a condition or an event begins with.",
+    "One page for each [alert](../operations/monitoring.md#alerts): what it means, whom it hurts, how to find the cause, and what to do. `kubectl fence runbook` prints it, by the name of the alert or by a code of `doctor` that a condition or an event begins with.",
     [
       "| alert | fires when | after | severity | [doctor](../reference/doctor.md) |",
       "| --- | --- | --- | --- | --- |",

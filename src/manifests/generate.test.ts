@@ -6,8 +6,8 @@ import { describe, expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
 import { timingProblem } from "../core/timing.ts";
 import { generate, generated, outdated } from "./generate.ts";
-import { parseFencedResource } from "../api/fencedresource.ts";
-import { parseFencedSequence } from "../api/fencedsequence.ts";
+import { parseFencedResource } from "../api/fenced-resource.ts";
+import { parseFencedSequence } from "../api/fenced-sequence.ts";
 import { policies } from "./policies.ts";
 
 interface Schema {

@@ -16,7 +16,7 @@ import { alertRules, runbookIndex } from "./alerts.ts";
 import { dashboard } from "./dashboard.ts";
 import { policies } from "./policies.ts";
 import { injectionWebhook } from "./webhook.ts";
-import { taskStatesPicture } from "./taskstates.ts";
+import { taskStatesPicture } from "./task-states.ts";
 import { chartValues } from "./values.ts";
 import { checksPage, customResourcesPage, httpApiPage } from "./reference.ts";
 
@@ -94,7 +94,7 @@ const chart = (): [string, string][] =>
     ["rbac-people.yaml", roles(readRoles("people"))],
   ].map(([name = "", text = ""]) => [`charts/fenceline/templates/${name}`, text]);
 
-const guide = readFileSync(new URL("../../docs/tasks.md", import.meta.url), "utf8");
+const guide = readFileSync(new URL("../../docs/guides/tasks.md", import.meta.url), "utf8");
 
 const page = (text: string): string => `<!-- ${notice} -->\n\n${text}\n`;
 
@@ -112,8 +112,8 @@ export const generated = (): Map<string, string> =>
     ["charts/fenceline/alerts.yaml", alertRules()],
     ["charts/fenceline/dashboard.json", dashboard()],
     ["docs/runbook/README.md", page(runbookIndex())],
-    ["docs/tasks.md", guide.replace(/```mermaid\n[^]*?```/, taskStatesPicture())],
-    ["docs/reference/custom-resources.md", page(customResourcesPage(definitions))],
+    ["docs/guides/tasks.md", guide.replace(/```mermaid\n[^]*?```/, taskStatesPicture())],
+    ["docs/reference/crds.md", page(customResourcesPage(definitions))],
     ["docs/reference/http-api.md", page(httpApiPage())],
     ["docs/reference/doctor.md", page(checksPage())],
   ]);

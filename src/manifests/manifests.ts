@@ -2,9 +2,9 @@
 import { Document } from "yaml";
 import { type Definition } from "../api/crd.ts";
 import { customResourceDefinition, type JsonSchema } from "./definition.ts";
-import { fencedResourceDefinition } from "../api/fencedresource.ts";
-import { fencedSequenceDefinition } from "../api/fencedsequence.ts";
-import { fencedTaskDefinition } from "../api/fencedtask.ts";
+import { fencedResourceDefinition } from "../api/fenced-resource.ts";
+import { fencedSequenceDefinition } from "../api/fenced-sequence.ts";
+import { fencedTaskDefinition } from "../api/fenced-task.ts";
 import { imageRepository } from "../api/injection.ts";
 import { group, systemAccount, systemNamespace } from "../api/names.ts";
 import { policies } from "./policies.ts";

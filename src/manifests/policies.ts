@@ -16,7 +16,7 @@ import {
   taskLabel,
   version,
 } from "../api/names.ts";
-import { podPolicy, warningPolicies } from "./podpolicies.ts";
+import { podPolicy, warningPolicies } from "./pod-policies.ts";
 import { both, cel, manifest, note, type Policy, same, type Validation } from "./policy.ts";
 import { tokenPattern } from "../api/text.ts";
 

@@ -1,5 +1,5 @@
 /** The reference pages, written from the schemas themselves. */
-import { eventMeaning } from "./eventmeaning.ts";
+import { eventMeaning } from "./event-meaning.ts";
 import { z } from "zod";
 import { checkList } from "../api/checks.ts";
 import { type Definition } from "../api/crd.ts";
@@ -7,7 +7,7 @@ import { customResourceDefinition, type JsonSchema } from "./definition.ts";
 import * as http from "../api/http.ts";
 import { conditionReasons, type EventReason, eventTypes } from "../api/names.ts";
 import { problemSchema, problems } from "../api/problem.ts";
-import * as tasks from "../api/taskhttp.ts";
+import * as tasks from "../api/task-http.ts";
 
 /** What a JSON schema says of one field, as far as a reference page shows it. */
 interface Field {
@@ -109,7 +109,7 @@ export const customResourcesPage = (definitions: readonly Definition[]): string 
     "Group `fenceline.dev`, version `v1alpha1`. Tokens, marks, ceilings and floors are decimal strings, so that no reader rounds them. Durations are whole seconds.",
     ...definitions.map(kindSection),
     "## Conditions",
-    "[What each reason means, and what to do](../operate.md#conditions).",
+    "[What each reason means, and what to do](../operations/monitoring.md#conditions).",
     table(
       ["Condition", "Reasons (the first is the one of True)"],
       Object.entries(conditionReasons).map(([type, reasons]) => [
@@ -257,7 +257,7 @@ const asked = {
 export const checksPage = (): string =>
   [
     "# Checks of fenceline doctor",
-    "[How to read them, and how to accept a finding](../operate.md#doctor).",
+    "[How to read them, and how to accept a finding](../operations/monitoring.md#doctor).",
     table(
       ["Code", "About", "Well when", "Reads", "Asked", "Conditions and events that begin with it"],
       checkList.map(([code, { group, title, reads, when, conditions = [], events = [] }]) => [

@@ -1,6 +1,6 @@
 /** Values of the Helm chart. `charts/fenceline/values.yaml` holds the same defaults, for people to read. */
 import { z } from "zod";
-import { gatewayConfig } from "../api/gatewayconfig.ts";
+import { gatewayConfig } from "../api/gateway-config.ts";
 import { imageRepository } from "../api/injection.ts";
 
 const quantity = z.union([z.string().min(1), z.int().positive()]);

@@ -41,7 +41,7 @@ const known: Record<string, string> = {
   "42883": "the schema fenceline is missing or older: run fenceline guard install",
   "42P06":
     "a schema fenceline that another role owns is in the way: rename it or drop it first, or, if it is a guard, install as the role that restored it",
-  "42501": "this login may not do that: grant it the role that docs/postgres.md names",
+  "42501": "this login may not do that: grant it the role that docs/guides/postgresql.md names",
   "42704": "a role of the guard is missing on this server: run fenceline guard install",
   "42809":
     "only an ordinary table that is no part of another, or the root of a partitioned one, can be guarded",

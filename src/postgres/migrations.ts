@@ -1,4 +1,4 @@
-import { sqlFile } from "./sqlfile.ts";
+import { sqlFile } from "./sql-file.ts";
 
 export interface Migration {
   version: number;

@@ -5,13 +5,13 @@ import { messageOf } from "../core/message.ts";
 import type { Database, Session } from "./database.ts";
 import { DatabaseError, databaseError } from "./errors.ts";
 import { type Migration, migrations } from "./migrations.ts";
-import { createDdlGuard, dropDdlGuard } from "./schema/ddlguard.ts";
+import { createDdlGuard, dropDdlGuard } from "./schema/ddl-guard.ts";
 import { changedFunction, changedFunctions, restored, versionComment } from "./schema/functions.ts";
 import { administratorNeeded, roleNames } from "./schema/roles.ts";
-import { tableRights } from "./schema/tablerights.ts";
+import { tableRights } from "./schema/table-privileges.ts";
 import { gateClass } from "./schema/fragments.ts";
 import { sql } from "./sql.ts";
-import { sqlFile } from "./sqlfile.ts";
+import { sqlFile } from "./sql-file.ts";
 
 /** The schema is not one that this program can work with. One line: what, where, what to do. */
 export class SchemaError extends DatabaseError {

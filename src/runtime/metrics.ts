@@ -1,5 +1,5 @@
 import { Counter, Gauge, Histogram, Registry } from "prom-client";
-import type { FencedResource } from "../api/fencedresource.ts";
+import type { FencedResource } from "../api/fenced-resource.ts";
 import { conditionTypes } from "../api/names.ts";
 import type { ProblemCode } from "../api/problem.ts";
 import { lossReasons } from "../core/loss.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { patched } from "../../test/support/jsonpatch.ts";
+import { patched } from "../../test/support/json-patch.ts";
 import { optedIn, settings, type TestContainer, type TestPod } from "../../test/support/pods.ts";
 import { inject } from "./inject.ts";
 

@@ -13,7 +13,7 @@ import {
   localPort,
   probePort,
   resourcesMax,
-} from "../api/agentconfig.ts";
+} from "../api/agent-config.ts";
 import {
   type Container,
   injectLabel,
@@ -33,10 +33,10 @@ import {
   volumeNames,
   volumes,
   type PodOptions,
-} from "./patchparts.ts";
-import { readPodOptions, InjectionRefused } from "./podoptions.ts";
+} from "./patch-parts.ts";
+import { readPodOptions, InjectionRefused } from "./pod-options.ts";
 
-export type { InjectionSettings } from "./patchparts.ts";
+export type { InjectionSettings } from "./patch-parts.ts";
 
 /** The part of a pod that shows whether it opted in. */
 const asking = podToInject.pick({ metadata: true });

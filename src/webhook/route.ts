@@ -5,8 +5,8 @@ import type { AdmissionRequest } from "../api/injection.ts";
 import { admissionReview, injectPath, reviewMaxBytes } from "../api/injection.ts";
 import { problem } from "../api/problem.ts";
 import { parse } from "../api/text.ts";
-import { type HttpsApp, ProblemError } from "../runtime/httpserver.ts";
-import { makeLimitEach } from "../runtime/limiteach.ts";
+import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
+import { makeLimitEach } from "../runtime/limit-each.ts";
 import { inject, type Injection, type InjectionSettings } from "./inject.ts";
 
 export interface RouteDeps {

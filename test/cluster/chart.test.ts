@@ -6,7 +6,7 @@ import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { chart, template } from "../../deploy/render.ts";
-import { gatewayConfig } from "../../src/api/gatewayconfig.ts";
+import { gatewayConfig } from "../../src/api/gateway-config.ts";
 import { buildTools } from "../harness/local-cluster/build.ts";
 import { sharedCluster } from "../harness/local-cluster/shared.ts";
 import { enforced } from "./policies/support.ts";

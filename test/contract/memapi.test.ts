@@ -12,7 +12,7 @@ import {
 } from "../harness/in-memory/faults.ts";
 import type { Fault } from "../../src/dev/memapi/memapi.ts";
 import { makeMemApi } from "../../src/dev/memapi/memapi.ts";
-import { leaseBody, leases, send } from "./kuberequests.ts";
+import { leaseBody, leases, send } from "./kube-requests.ts";
 
 const start = async (seed = 1) => {
   const clock = makeFakeClock();

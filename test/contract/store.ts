@@ -1,7 +1,7 @@
 /** What every SequenceStore must do. One suite for all of them. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { lastToken, noToken, type Token } from "../../src/core/token.ts";
-import type { Reservation, ResourceKey, SequenceStore } from "../../src/store/port.ts";
+import type { Reservation, ResourceKey, SequenceStore } from "../../src/token-store/port.ts";
 
 export interface StoreHarness {
   issuer: string;

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { makePostgresBoundary } from "../../src/boundary/postgres.ts";
+import { makePostgresBoundary } from "../../src/boundary/postgres/boundary.ts";
 import type { HolderId } from "../../src/core/lease.ts";
 import type { Token } from "../../src/core/token.ts";
 import type { Database } from "../../src/postgres/database.ts";

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
-import { guardTables } from "../../src/boundary/install.ts";
+import { guardTables } from "../../src/boundary/postgres/install.ts";
 import { migrations } from "../../src/postgres/migrations.ts";
 import { migrate } from "../../src/postgres/schema.ts";
-import { dropDdlGuard } from "../../src/postgres/schema/ddlguard.ts";
+import { dropDdlGuard } from "../../src/postgres/schema/ddl-guard.ts";
 import { changedFunction, changedFunctions, restored } from "../../src/postgres/schema/functions.ts";
 import { type Bypass, bypasses, findBypasses } from "../../src/postgres/statements/bypasses.ts";
 import { type RowImport, rowImports, type Seen } from "../support/postgres/row-imports.ts";
@@ -248,7 +248,7 @@ const closing = ({ found }: Opened): string => {
   return `found: ${door.kind}, ${door.state}. Close with \`${plainNames(door.closeWith)}\``;
 };
 
-test("docs/guard-bypass.md is what was seen", async () => {
+test("docs/reference/guard-bypasses.md is what was seen", async () => {
   const written = await Promise.all(
     workerBypasses.map(async (bypass) => {
       const [none, old, own] = await attempted(bypass);
@@ -301,5 +301,5 @@ says. \`25006\` is a standby, which takes no writes.
 | bypass | tried | answer | afterwards |
 | --- | --- | --- | --- |
 ${brought.join("\n")}
-`).toMatchFileSnapshot("../../docs/guard-bypass.md");
+`).toMatchFileSnapshot("../../docs/reference/guard-bypasses.md");
 });

@@ -7,11 +7,11 @@ const { db } = await startDatabase();
 
 const read = (name: string): string => readFileSync(new URL(`../../docs/${name}`, import.meta.url), "utf8");
 
-test("docs/postgres.md and docs/postgres-operate.md: their statements run as they are printed, in their order", async () => {
+test("docs/guides/postgresql.md and docs/operations/postgresql.md: their statements run as they are printed, in their order", async () => {
   await db.admin.query(`create schema shop; create type order_state as enum ('new', 'paid', 'sent');
     create table shop.orders (id int primary key, state text not null); insert into shop.orders values (7, 'new');
     create table shop.stock (id int primary key, left_over int); insert into shop.stock values (7, 3)`);
-  const pages = read("postgres.md") + read("postgres-operate.md");
+  const pages = read("guides/postgresql.md") + read("operations/postgresql.md");
   const blocks = [...pages.matchAll(/```sql\n([^`]+)```/g)].map(([, text = ""]) => text);
   expect(blocks).toHaveLength(6);
   for (const [index, text] of blocks.entries()) {
@@ -27,13 +27,13 @@ test("docs/postgres.md and docs/postgres-operate.md: their statements run as the
   ]);
 });
 
-test("docs/postgres.md: the refusal looks as it is printed", async () => {
+test("docs/guides/postgresql.md: the refusal looks as it is printed", async () => {
   const { resource } = await db.guarded(42);
   const error: unknown = await db.admin
     .query("select fenceline.enter($1, 41)", [resource])
     .catch((reason: unknown) => reason);
   const { message, detail, hint } = Object(error);
-  expect(read("postgres.md")).toContain(
+  expect(read("guides/postgresql.md")).toContain(
     `ERROR:  ${message}\nDETAIL:  ${String(detail).replace(resource, "shop/orders")}\nHINT:  ${hint}\n`,
   );
 });

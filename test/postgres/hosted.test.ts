@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { guardTables } from "../../src/boundary/install.ts";
+import { guardTables } from "../../src/boundary/postgres/install.ts";
 import { AdministratorNeeded, migrate } from "../../src/postgres/schema.ts";
 import { findBypasses } from "../../src/postgres/statements/bypasses.ts";
 import { tableLogins } from "../../src/postgres/statements/logins.ts";

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
-import { columns } from "../../src/cli/text.ts";
+import { columns } from "../../src/cli/output/text.ts";
 import { migrations } from "../../src/postgres/migrations.ts";
 import { migrate } from "../../src/postgres/schema.ts";
 import { makeLab } from "../harness/postgres-servers/lab.ts";
@@ -8,7 +8,7 @@ import { type Place, type Restore, restores } from "../support/postgres/restores
 import { startServer } from "../harness/postgres-servers/server.ts";
 import { printedRepair } from "../support/postgres/repair.ts";
 import { issuerName, openServer, stateOf } from "../support/postgres/world.ts";
-import { cli } from "../unit/cli/inprocess.ts";
+import { cli } from "../unit/cli/in-process.ts";
 
 /** Who people are on a server. None but the first is a superuser, and none is asked for one. */
 const people = [

@@ -4,10 +4,10 @@ import type { Client } from "pg";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { type FencedDatabase, fencedDatabase, stateOf } from "../support/postgres/world.ts";
 
-/** The SQL of docs/postgres-recipes.md, by the name that its first line gives it. */
+/** The SQL of docs/guides/sql-recipes.md, by the name that its first line gives it. */
 const recipes = new Map(
   [
-    ...readFileSync(new URL("../../docs/postgres-recipes.md", import.meta.url), "utf8").matchAll(
+    ...readFileSync(new URL("../../docs/guides/sql-recipes.md", import.meta.url), "utf8").matchAll(
       /```sql\n-- (.+)\n([^`]+)```/g,
     ),
   ].map(([, name = "", text = ""]) => [name, text]),
@@ -16,7 +16,7 @@ const recipes = new Map(
 const recipe = (name: string): string => {
   const text = recipes.get(name);
   if (text === undefined)
-    throw new Error(`docs/postgres-recipes.md has no ${name}, only ${[...recipes.keys()].join(", ")}`);
+    throw new Error(`docs/guides/sql-recipes.md has no ${name}, only ${[...recipes.keys()].join(", ")}`);
   return text;
 };
 

@@ -1,8 +1,8 @@
 import { describe, expect, inject, test } from "vitest";
 import { DatabaseError } from "../../src/postgres/errors.ts";
 import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
-import { makePostgresStore } from "../../src/store/postgres.ts";
-import type { Reservation } from "../../src/store/port.ts";
+import { makePostgresStore } from "../../src/token-store/postgres.ts";
+import type { Reservation } from "../../src/token-store/port.ts";
 import { type Database, openDatabase } from "../../src/postgres/database.ts";
 import { parseDatabaseUrl } from "../../src/postgres/url.ts";
 import { noToken } from "../../src/core/token.ts";

@@ -9,11 +9,11 @@ import { openFirst } from "../../src/postgres/database.ts";
 import { DatabaseError } from "../../src/postgres/errors.ts";
 import { parseDatabaseUrl } from "../../src/postgres/url.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
-import { issueAuthority, signServing } from "../../src/runtime/x509.ts";
+import { issueAuthority, signServing } from "../../src/runtime/tls/x509.ts";
 import { serverUser } from "../harness/postgres-servers/lab.ts";
 import { serverPrograms } from "../harness/postgres-servers/installed.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
-import { cli } from "../unit/cli/inprocess.ts";
+import { cli } from "../unit/cli/in-process.ts";
 
 /** `secured` speaks TLS, `plain` does not; both listen in `folder` too. */
 let secured: PostgresServer;

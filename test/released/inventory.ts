@@ -11,7 +11,7 @@ import { parse } from "yaml";
 import { z } from "zod";
 import { controllerConfig } from "../../src/api/config.ts";
 import { makeMetrics } from "../../src/runtime/metrics.ts";
-import { cli } from "../unit/cli/inprocess.ts";
+import { cli } from "../unit/cli/in-process.ts";
 
 const root = join(import.meta.dirname, "../..");
 const text = (path: string): string => readFileSync(join(root, path), "utf8");
@@ -128,7 +128,7 @@ export const inventory = async (): Promise<string[]> => [
       await exported(),
       await commands(),
       page("docs/reference/http-api.md"),
-      page("docs/reference/custom-resources.md"),
+      page("docs/reference/crds.md"),
       names(),
       await metrics(),
       fields(JSON.parse(text("charts/fenceline/values.schema.json")) as Schema, "helm"),

@@ -63,7 +63,7 @@ database:
   caConfigMap: ""
   caKey: ca.crt
 
-# Before services that cannot compare tokens: docs/gateway.md. It takes the certificate, placing, labels and monitoring of
+# Before services that cannot compare tokens: docs/guides/gateway.md. It takes the certificate, placing, labels and monitoring of
 # the others, and is reached at fenceline-gateway, port 8443: `port` and `hostNetwork` are not for it, as no API server
 # calls it. Its ledger is in the central database.
 gateway:

@@ -12,7 +12,7 @@ import {
   type JsonAnswer,
   type JsonRequest,
   NoAnswer,
-} from "../../src/runtime/httpclient.ts";
+} from "../../src/runtime/http/client.ts";
 import type { AcquireEvent, ForceEvent, HeldEvent } from "../harness/history-checker/history.ts";
 import { Broken, type Network, type Link } from "./network.ts";
 import type { Recorder } from "./recorder.ts";

@@ -4,7 +4,7 @@
  *     npm run sim:coverage -- [--seeds 1..1000] [--write]
  *
  * Counted by V8 in blocks: the body of every function and every branch that can be left out. Exit code 1: a block is
- * reached by no seed. `--write` puts the table into docs/sim-coverage.md.
+ * reached by no seed. `--write` puts the table into docs/development/sim-coverage.md.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { type Profiler, Session } from "node:inspector/promises";
@@ -14,10 +14,10 @@ import { parseArgs } from "node:util";
 import { describeSearch, searchSeeds } from "./seed-search.ts";
 
 const root = join(import.meta.dirname, "../..");
-const page = "docs/sim-coverage.md";
+const page = "docs/development/sim-coverage.md";
 
 /** The HTTP face is not part of the simulation: it has its own tests. */
-const face = ["http", "auth", "ttlcache", "refusalevents", "taskhttp", "taskresource"].map(
+const face = ["http", "auth", "ttl-cache", "rejection-events", "task-http", "task-resource"].map(
   (name) => `src/coordinator/${name}.ts`,
 );
 

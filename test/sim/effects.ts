@@ -37,7 +37,7 @@ export const awaits = ["read", "was read", "write", "was written", "request", "a
 type Await = (typeof awaits)[number];
 
 interface EffectViolation {
-  /** twice, lost, invented, stuck or stale: see docs/mutants.md. */
+  /** twice, lost, invented, stuck or stale: see docs/development/mutants.md. */
   invariant: string;
   message: string;
 }

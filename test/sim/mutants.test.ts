@@ -7,11 +7,11 @@ import { page, pageFile, rowsOf } from "./mutants/page.ts";
 const text = await readFile(pageFile, "utf8");
 const kills = rowsOf(text);
 
-test("docs/mutants.md lists every mutant and no other", () => {
+test("docs/development/mutants.md lists every mutant and no other", () => {
   expect(text).toBe(page(kills));
 });
 
-describe("the seed that docs/mutants.md names kills", () => {
+describe("the seed that docs/development/mutants.md names kills", () => {
   const killed = mutants.filter(({ name }) => kills.has(name));
   test.concurrent.for(killed)("$name", { timeout: 120_000 }, async (mutant, { expect }) => {
     const told = kills.get(mutant.name);

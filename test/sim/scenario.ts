@@ -3,7 +3,7 @@ import { leaseName } from "../../src/api/names.ts";
 import { type HolderId, holderId } from "../../src/core/lease.ts";
 import type { HolderAttempt } from "../../src/holder/holder.ts";
 import { leaseKind } from "../../src/kube/kinds.ts";
-import type { JsonAnswer } from "../../src/runtime/httpclient.ts";
+import type { JsonAnswer } from "../../src/runtime/http/client.ts";
 import { readLease } from "../../src/kube/leases.ts";
 import { checkHistory } from "../harness/history-checker/check.ts";
 import { serve } from "./coordinator-http.ts";

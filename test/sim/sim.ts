@@ -1,5 +1,5 @@
 /** The world of one run: API server, boundaries, replicas and workers, and the levers that faults pull. */
-import type { FencedResource } from "../../src/api/fencedresource.ts";
+import type { FencedResource } from "../../src/api/fenced-resource.ts";
 import { apiVersion, leaseName, systemNamespace } from "../../src/api/names.ts";
 import type { Boundaries } from "../../src/boundary/access.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";

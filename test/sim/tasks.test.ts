@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { isLong } from "./long.ts";
-import { type Fate, fates } from "./taskpods.ts";
+import { type Fate, fates } from "./task-pods.ts";
 import { simulateTasks, type TaskCounts } from "./tasks.ts";
 
 test("one attempt at a time counts, its end is what happened, and no task goes on by itself", {

@@ -1,26 +1,26 @@
 /**
  * Tasks under faults, by one seed: two controllers that both lead, two coordinators, an operator, and pods of every fate
- * (see taskpods.ts). Every write of a task's status is judged as it is committed, by what its attempts really did.
+ * (see task-pods.ts). Every write of a task's status is judged as it is committed, by what its attempts really did.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
-import type { FencedTask } from "../../src/api/fencedtask.ts";
+import type { FencedTask } from "../../src/api/fenced-task.ts";
 import { hasEnded, isWorking, newTask, type Task } from "../../src/core/task.ts";
 import type { Commit } from "../../src/dev/memapi/history.ts";
 import { makeMemApi } from "../../src/dev/memapi/memapi.ts";
 import { makeCoordinatorClient } from "../../src/holder/client.ts";
-import { makeTaskClient, type DecisionBody } from "../../src/holder/taskclient.ts";
+import { makeTaskClient, type DecisionBody } from "../../src/holder/task-client.ts";
 import { makeKubeClient } from "../../src/kube/client.ts";
 import { fencedResourceKind, fencedTaskKind, jobKind, namespaceKind } from "../../src/kube/kinds.ts";
-import { readTask } from "../../src/task/record.ts";
+import { readTask } from "../../src/task-store/record.ts";
 import { makeFakeRandom } from "../support/clock.ts";
 import { makeSimHttp } from "./coordinator-http.ts";
 import { makeDice } from "./dice.ts";
 import { makeNetwork } from "./network.ts";
 import { makeRecorder } from "./recorder.ts";
-import { judgeTask } from "./taskjudge.ts";
-import { type Deeds, type Fate, makePods } from "./taskpods.ts";
-import { makeTaskReplica, type TaskReplica } from "./taskreplica.ts";
+import { judgeTask } from "./task-checker.ts";
+import { type Deeds, type Fate, makePods } from "./task-pods.ts";
+import { makeTaskReplica, type TaskReplica } from "./task-replica.ts";
 import { makeActor, makeTrueTime, trueClock } from "./time.ts";
 
 const namespace = "shop";
@@ -32,7 +32,7 @@ const chaosMs = 90_000;
 const mishapMost = 15_000;
 
 interface TaskViolation {
-  /** See docs/mutants.md. */
+  /** See docs/development/mutants.md. */
   invariant: string;
   message: string;
 }

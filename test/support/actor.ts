@@ -1,5 +1,5 @@
 /** Somebody who writes the Lease of a resource as the coordinator does, by the same decisions and without its service. */
-import { resourceSpec } from "../../src/api/resourcespec.ts";
+import { resourceSpec } from "../../src/api/resource-spec.ts";
 import {
   forced,
   grant,
@@ -16,7 +16,7 @@ import { fencedResourceKind } from "../../src/kube/kinds.ts";
 import { type FencedLease, keyOf, makeLeases, type ResourceName } from "../../src/kube/leases.ts";
 import type { KubeClient, WriteResult } from "../../src/kube/types.ts";
 import type { Clock, Random } from "../../src/runtime/clock.ts";
-import { makeStatusStore } from "../../src/store/status.ts";
+import { makeStatusStore } from "../../src/token-store/status.ts";
 
 /** The object of a write that must have worked. */
 export const written = <T>(result: WriteResult<T>): T => {

@@ -1,12 +1,12 @@
 /** The controller with its watches, on whatever way to an API server a test has. */
-import type { FencedResource } from "../../src/api/fencedresource.ts";
-import type { FencedSequence } from "../../src/api/fencedsequence.ts";
+import type { FencedResource } from "../../src/api/fenced-resource.ts";
+import type { FencedSequence } from "../../src/api/fenced-sequence.ts";
 import type { LeaseObject } from "../../src/api/lease.ts";
 import { leaseAnnotations, resourceLabel } from "../../src/api/names.ts";
 import type { Boundaries } from "../../src/boundary/access.ts";
 import { makeBoundaries } from "../../src/boundary/registry.ts";
-import type { ControllerDeps } from "../../src/controller/context.ts";
-import { makeController } from "../../src/controller/controller.ts";
+import type { ControllerDeps } from "../../src/controller/resource/context.ts";
+import { makeController } from "../../src/controller/resource/controller.ts";
 import { makeKubeClient } from "../../src/kube/client.ts";
 import type { EventRecorder } from "../../src/kube/events.ts";
 import { fencedResourceKind, fencedSequenceKind, leaseKind } from "../../src/kube/kinds.ts";
@@ -16,7 +16,7 @@ import type { Transport } from "../../src/kube/types.ts";
 import type { Clock, Random } from "../../src/runtime/clock.ts";
 import { type Logger, silentLogger } from "../../src/runtime/logger.ts";
 import { makeMetrics } from "../../src/runtime/metrics.ts";
-import { makeStatusStore } from "../../src/store/status.ts";
+import { makeStatusStore } from "../../src/token-store/status.ts";
 
 export interface ControllerProcess {
   metrics: ReturnType<typeof makeMetrics>;

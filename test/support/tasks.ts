@@ -1,11 +1,11 @@
 /** The controller of tasks, on whatever way to an API server a test has. */
-import { runTasks, type TaskControllerDeps } from "../../src/controller/tasks/controller.ts";
-import { makeLeaseCache } from "../../src/coordinator/leasecache.ts";
+import { runTasks, type TaskControllerDeps } from "../../src/controller/task/controller.ts";
+import { makeLeaseCache } from "../../src/coordinator/lease-cache.ts";
 import { makeKubeClient } from "../../src/kube/client.ts";
 import { makeLeases } from "../../src/kube/leases.ts";
 import { silentLogger } from "../../src/runtime/logger.ts";
 import { makeMetrics } from "../../src/runtime/metrics.ts";
-import { makeTasks, type Tasks, type TasksDeps } from "../../src/task/tasks.ts";
+import { makeTasks, type Tasks, type TasksDeps } from "../../src/task-store/tasks.ts";
 
 type Needed = Pick<TaskControllerDeps, "transport" | "clock" | "random">;
 

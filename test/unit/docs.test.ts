@@ -8,7 +8,7 @@ import { metricsText } from "../../src/agent/metrics.ts";
 import { controllerConfig } from "../../src/api/config.ts";
 import { conditionReasons } from "../../src/api/names.ts";
 import { checkList } from "../../src/api/checks.ts";
-import { runbook } from "../../src/cli/runbook.ts";
+import { runbook } from "../../src/cli/commands/runbook.ts";
 import { alertList, alertRules } from "../../src/manifests/alerts.ts";
 import { dashboard } from "../../src/manifests/dashboard.ts";
 import { makeGatewayMetrics, makeMetrics } from "../../src/runtime/metrics.ts";
@@ -18,7 +18,7 @@ const docs = path.join(root, "docs");
 
 test("the controller takes the configuration of the guide", () => {
   const [, example = ""] =
-    /```yaml\n([^]*?)```/.exec(readFileSync(path.join(docs, "configuration.md"), "utf8")) ?? [];
+    /```yaml\n([^]*?)```/.exec(readFileSync(path.join(docs, "reference/configuration.md"), "utf8")) ?? [];
   expect(controllerConfig.parse(parse(example))).toMatchObject({ watchNamespaces: ["shop", "depot"] });
 });
 
@@ -40,18 +40,23 @@ test("no guide watches several kinds at once: kubectl refuses it", () => {
   expect(watched.filter((command) => /\bget \S+,/.test(command))).toEqual([]);
 });
 
-/** The first cells of the tables below a heading of docs/operate.md, up to the next heading. */
+/** The first cells of the tables below a heading of docs/operations/monitoring.md, up to the next heading. */
 const rowsBelow = (heading: string): string[] => {
-  const [, below = ""] = readFileSync(path.join(docs, "operate.md"), "utf8").split(`\n${heading}\n`);
+  const [, below = ""] = readFileSync(path.join(docs, "operations/monitoring.md"), "utf8").split(
+    `\n${heading}\n`,
+  );
   const [section = ""] = below.split(/\n#+ /);
   return [...section.matchAll(/^\| `(\w+)[^|]* \| [^|]+ \| [^|]+ \|$/gm)].map(([, name = ""]) => name);
 };
 
-test.each(Object.entries(conditionReasons))("docs/operate.md explains each reason of %s", (type, reasons) => {
-  expect(rowsBelow(`### \`${type}\``)).toEqual(reasons);
-});
+test.each(Object.entries(conditionReasons))(
+  "docs/operations/monitoring.md explains each reason of %s",
+  (type, reasons) => {
+    expect(rowsBelow(`### \`${type}\``)).toEqual(reasons);
+  },
+);
 
-test("docs/operate.md explains each metric, and no other", () => {
+test("docs/operations/monitoring.md explains each metric, and no other", () => {
   const registries = [makeMetrics({ perResource: true }).registry, makeGatewayMetrics().registry];
   const ofAgents = [
     ...metricsText({ holds: [], workAfterLossMs: () => 0 } as never).matchAll(/^# TYPE (\w+)/gm),
@@ -134,10 +139,10 @@ test("each link in the docs leads somewhere", () => {
   expect(broken).toEqual([]);
 });
 
-test("docs/architecture.md has each folder of src, with what it may import", () => {
-  const page = readFileSync(path.join(docs, "architecture.md"), "utf8");
+test("docs/development/architecture.md has each folder of src, with what it may import", () => {
+  const page = readFileSync(path.join(docs, "development/architecture.md"), "utf8");
   const rows = new Map(
-    [...page.matchAll(/^\| `src\/(\w+)` \| .+ \| (.+) \|$/gm)].map(([, folder = "", imports = ""]) => [
+    [...page.matchAll(/^\| `src\/([\w-]+)` \| .+ \| (.+) \|$/gm)].map(([, folder = "", imports = ""]) => [
       folder,
       imports === "nothing" ? [] : imports.split(", "),
     ]),
@@ -151,9 +156,9 @@ test("docs/architecture.md has each folder of src, with what it may import", () 
   );
 });
 
-test("docs/architecture.md names files that are there", () => {
-  const page = readFileSync(path.join(docs, "architecture.md"), "utf8");
-  const named = [...page.matchAll(/`((?:src|test)\/[\w./-]+|[a-z]+\.(?:ts|sql))`/g)].map(
+test("docs/development/architecture.md names files that are there", () => {
+  const page = readFileSync(path.join(docs, "development/architecture.md"), "utf8");
+  const named = [...page.matchAll(/`((?:src|test)\/[\w./-]+|[a-z-]+\.(?:ts|sql))`/g)].map(
     ([, file = ""]) => file,
   );
   expect(

@@ -1,4 +1,4 @@
-/** docs/evidence.md can be checked by whoever doubts it: each command there runs something, and each page is there. */
+/** docs/development/verification.md can be checked by whoever doubts it: each command there runs something, and each page is there. */
 import { globSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import config from "../../vitest.config.ts";
 
 const root = join(import.meta.dirname, "../..");
-const text = await readFile(join(root, "docs/evidence.md"), "utf8");
+const text = await readFile(join(root, "docs/development/verification.md"), "utf8");
 const scripts = Object.keys(
   (JSON.parse(await readFile(join(root, "package.json"), "utf8")) as { scripts: object }).scripts,
 );
@@ -31,7 +31,7 @@ const runs = (command: string): string[] => {
   return named("--level").flatMap((level) => filesOf(level).filter((file) => file.includes(filter)));
 };
 
-describe("docs/evidence.md", () => {
+describe("docs/development/verification.md", () => {
   it.each(commands)("%s", (command) => {
     expect(runs(command)).not.toEqual([]);
   });
@@ -39,7 +39,9 @@ describe("docs/evidence.md", () => {
   it("says what all of it does not show, and promises nothing", () => {
     expect(text).toMatch(/\n## What none of it shows\n(\n- \*\*.+){5}/);
     expect(text).not.toMatch(/guaranteed|bug-free|never fails/i);
-    const pages = [...text.matchAll(/\]\(([^)#]+)[^)]*\)/g)].map(([, page = ""]) => join("docs", page));
+    const pages = [...text.matchAll(/\]\(([^)#]+)[^)]*\)/g)].map(([, page = ""]) =>
+      join("docs/development", page),
+    );
     expect(pages.filter((page) => globSync(page, { cwd: root }).length === 0)).toEqual([]);
   });
 });

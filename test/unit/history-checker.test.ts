@@ -1,6 +1,6 @@
 /** Each check of a history fails on the one thing that it is for, and on nothing that is right. */
 import { describe, expect, test } from "vitest";
-import { nobody } from "../../src/controller/boundaryplan.ts";
+import { nobody } from "../../src/controller/resource/boundary-plan.ts";
 import { checkHistory } from "../harness/history-checker/check.ts";
 import type { HolderId } from "../../src/core/lease.ts";
 import type {

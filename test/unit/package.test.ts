@@ -202,15 +202,15 @@ client.close();
     );
   };
 
-  /** The programs of docs/client.md, one after the other. */
+  /** The programs of docs/guides/typescript.md, one after the other. */
   const programs = async (): Promise<string> => {
-    const guide = await readFile(join(root, "docs/client.md"), "utf8");
+    const guide = await readFile(join(root, "docs/guides/typescript.md"), "utf8");
     const blocks = [...guide.matchAll(/```ts\n([^`]+)```/g)].map(([, block = ""]) => block);
     expect(blocks).toHaveLength(3);
     return blocks.join("");
   };
 
-  it("runs the programs of docs/client.md", async () => {
+  it("runs the programs of docs/guides/typescript.md", async () => {
     const text = (await programs())
       .replace('"https://fenceline.fenceline-system:8443"', "dev.server")
       .replace('"/var/run/fenceline-ca/ca.crt"', "dev.caFile")

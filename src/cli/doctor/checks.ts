@@ -12,7 +12,7 @@ import {
 } from "../../kube/kinds.ts";
 import type { Kind, KubeObject } from "../../kube/types.ts";
 import { webhookName } from "../../api/injection.ts";
-import { readPages, secondsBetween } from "../show.ts";
+import { readPages, secondsBetween } from "../output/show.ts";
 import {
   bindingKind,
   type Cluster,
@@ -50,7 +50,7 @@ import {
   judgeTasks,
   judgeWaiters,
 } from "./resources.ts";
-import { clusterRights, installerRights, servedRights, systemRights } from "./rights.ts";
+import { clusterRights, installerRights, servedRights, systemRights } from "./permissions.ts";
 
 const specs = async <T extends KubeObject & { spec: object }>(
   { client }: Cluster,

@@ -1,8 +1,8 @@
 /** What the checks read. Each thing is read once, whoever asks for it; nothing is written. */
 import { parse } from "yaml";
 import { z } from "zod";
-import type { FencedResource } from "../../api/fencedresource.ts";
-import type { FencedTask } from "../../api/fencedtask.ts";
+import type { FencedResource } from "../../api/fenced-resource.ts";
+import type { FencedTask } from "../../api/fenced-task.ts";
 import { injectLabel, podAnnotations } from "../../api/injection.ts";
 import { objectMetaSchema } from "../../api/k8s.ts";
 import { leaseSchema } from "../../api/lease.ts";
@@ -15,7 +15,7 @@ import { configMapKind, fencedResourceKind, fencedTaskKind, kindOf, podKind } fr
 import type { KubeClient, ObjectMeta, Transport } from "../../kube/types.ts";
 import { makeLimiter } from "../../runtime/limiter.ts";
 import { parseTime } from "../../runtime/microtime.ts";
-import { readPages } from "../show.ts";
+import { readPages } from "../output/show.ts";
 
 const any = z.looseObject({});
 

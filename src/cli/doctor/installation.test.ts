@@ -7,7 +7,7 @@ import { systemAccount, systemNamespace } from "../../api/names.ts";
 import { definitions } from "../../manifests/manifests.ts";
 import { policies } from "../../manifests/policies.ts";
 import { injectionWebhook } from "../../manifests/webhook.ts";
-import { timeOf } from "../show.ts";
+import { timeOf } from "../output/show.ts";
 import { restoreBy, type Permission } from "./cluster.ts";
 import { CannotLook } from "./finding.ts";
 import {
@@ -21,7 +21,7 @@ import {
   judgeWebhook,
   judgeWorker,
 } from "./installation.ts";
-import { clusterRights, servedRights, systemRights } from "./rights.ts";
+import { clusterRights, servedRights, systemRights } from "./permissions.ts";
 
 const agentRepository = "mirror/fenceline";
 const installation = {

@@ -7,9 +7,9 @@ import type { WallTime } from "../../core/time.ts";
 import { definitions } from "../../manifests/manifests.ts";
 import { policies } from "../../manifests/policies.ts";
 import { injectionWebhook } from "../../manifests/webhook.ts";
-import { readCertificate, splitBundle } from "../../runtime/x509.ts";
-import { secondsBetween } from "../show.ts";
-import { span } from "../text.ts";
+import { readCertificate, splitBundle } from "../../runtime/tls/x509.ts";
+import { secondsBetween } from "../output/show.ts";
+import { span } from "../output/text.ts";
 import type { Installation, Permission } from "./cluster.ts";
 import { CannotLook, error, type CheckFinding, warning } from "./finding.ts";
 
@@ -36,7 +36,7 @@ export const judgeInstalledVersion = (own: string, { version }: Installation): C
     : [
         warning(
           `this command has version ${own}, and the installation ${version}: the other checks compare it with ${own}`,
-          "upgrade the older one: docs/upgrade.md",
+          "upgrade the older one: docs/operations/upgrade.md",
         ),
       ];
 };
@@ -290,7 +290,7 @@ export const judgeTrialPod = (
         `the API server does not reach the webhook (${cutOff}), and refuses every pod with an agent: a firewall between control plane and nodes often lets port 10250 through, and no other`,
         isHelm
           ? `${restore} --set port=10250`
-          : "set port: 10250 in the chart, or open 8443: docs/install.md",
+          : "set port: 10250 in the chart, or open 8443: docs/getting-started/installation.md",
       ),
     ];
   const what = `pods with an agent are refused in ${namespace}: ${refusal}`;
@@ -299,7 +299,9 @@ export const judgeTrialPod = (
     return [
       error(
         what,
-        isHelm ? `${restore} --set openshift=true` : "set openshift: true in the chart: docs/install.md",
+        isHelm
+          ? `${restore} --set openshift=true`
+          : "set openshift: true in the chart: docs/getting-started/installation.md",
       ),
     ];
   throw new CannotLook(`a pod for trial is refused in ${namespace}: ${refusal}`);

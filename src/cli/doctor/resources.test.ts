@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { parseFencedResource } from "../../api/fencedresource.ts";
-import { parseFencedSequence } from "../../api/fencedsequence.ts";
-import { parseFencedTask } from "../../api/fencedtask.ts";
+import { parseFencedResource } from "../../api/fenced-resource.ts";
+import { parseFencedSequence } from "../../api/fenced-sequence.ts";
+import { parseFencedTask } from "../../api/fenced-task.ts";
 import { leaseName, resourceLabel, sequenceName } from "../../api/names.ts";
-import { timeOf } from "../show.ts";
+import { timeOf } from "../output/show.ts";
 import type { WrittenLease } from "./cluster.ts";
 import {
   judgeBoundaries,

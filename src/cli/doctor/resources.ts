@@ -1,8 +1,8 @@
 /** Judgements on resources, their Leases and sequences, and on tasks. Pure: what was read in, findings out. */
 import { type CheckCode, splitCode } from "../../api/checks.ts";
-import type { FencedResource } from "../../api/fencedresource.ts";
-import type { FencedSequence } from "../../api/fencedsequence.ts";
-import type { FencedTask } from "../../api/fencedtask.ts";
+import type { FencedResource } from "../../api/fenced-resource.ts";
+import type { FencedSequence } from "../../api/fenced-sequence.ts";
+import type { FencedTask } from "../../api/fenced-task.ts";
 import {
   acceptAnnotation,
   leaseName,
@@ -17,8 +17,8 @@ import { keyOf } from "../../kube/leases.ts";
 import { inPsql, shellWord } from "../../postgres/sql.ts";
 import { tableText } from "../../postgres/statements/guard.ts";
 import { grantTable, grantWorker, type TableLogins } from "../../postgres/statements/logins.ts";
-import { resourceView, secondsBetween, timeOf } from "../show.ts";
-import { span } from "../text.ts";
+import { resourceView, secondsBetween, timeOf } from "../output/show.ts";
+import { span } from "../output/text.ts";
 import { nodeNamespace, type WrittenLease } from "./cluster.ts";
 import { error, type CheckFinding, warning } from "./finding.ts";
 

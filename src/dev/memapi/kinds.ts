@@ -1,8 +1,8 @@
 /** The resources that the model serves, and what is special about each. */
 import { z } from "zod";
-import { parseFencedResource } from "../../api/fencedresource.ts";
-import { parseFencedSequence } from "../../api/fencedsequence.ts";
-import { parseFencedTask } from "../../api/fencedtask.ts";
+import { parseFencedResource } from "../../api/fenced-resource.ts";
+import { parseFencedSequence } from "../../api/fenced-sequence.ts";
+import { parseFencedTask } from "../../api/fenced-task.ts";
 import { group, version } from "../../api/names.ts";
 import { formatMicroTime, parseMicroTime } from "../../runtime/microtime.ts";
 import { compact, type Stored } from "./objects.ts";

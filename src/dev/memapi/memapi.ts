@@ -3,7 +3,7 @@
  *
  * It stands behind {@link Transport}, so everything above it is the shipped code. Uids, names and times come from the
  * injected Random and Clock: one seed, one run. Admission policies and CEL are not modelled. One contract suite
- * (test/contract/kubeapi.ts) holds it and the real API server to the same answers.
+ * (test/contract/kube-api.ts) holds it and the real API server to the same answers.
  */
 import { TransportError } from "../../kube/errors.ts";
 import type { HttpAnswer, HttpRequest, Transport } from "../../kube/types.ts";

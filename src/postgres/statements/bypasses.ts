@@ -2,10 +2,10 @@
 import { z } from "zod";
 import type { Database } from "../database.ts";
 import { migrations } from "../migrations.ts";
-import { ddlGuardBody } from "../schema/ddlguard.ts";
+import { ddlGuardBody } from "../schema/ddl-guard.ts";
 import { changedFunctions, newerHere, versionHere } from "../schema/functions.ts";
 import { fill, type Statement } from "../sql.ts";
-import { sqlFile } from "../sqlfile.ts";
+import { sqlFile } from "../sql-file.ts";
 import type { TableName } from "./guard.ts";
 
 /** In the order in which they can be closed. */

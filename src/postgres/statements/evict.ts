@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { gateClass } from "../schema/fragments.ts";
 import { fill, type Statement } from "../sql.ts";
-import { sqlFile } from "../sqlfile.ts";
+import { sqlFile } from "../sql-file.ts";
 
 /** `pid` 0: a prepared transaction, named by `prepared`. */
 const blocker = z.object({ pid: z.int(), prepared: z.string().nullable(), ended: z.boolean() });

@@ -2,7 +2,7 @@
 import { escapeIdentifier } from "pg";
 import { z } from "zod";
 import type { Statement } from "../sql.ts";
-import { sqlFile } from "../sqlfile.ts";
+import { sqlFile } from "../sql-file.ts";
 
 const row = z.object({
   resource: z.string(),

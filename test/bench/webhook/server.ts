@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { listen, makeApiServer } from "../../../src/runtime/httpserver.ts";
+import { listen, makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
 import { addInjection } from "../../../src/webhook/route.ts";

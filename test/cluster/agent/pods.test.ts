@@ -6,7 +6,7 @@ import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Caller, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
-import { patched } from "../../support/jsonpatch.ts";
+import { patched } from "../../support/json-patch.ts";
 import { optedIn, settings } from "../../support/pods.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
 import { leaseOf, readyResource } from "../coordinator/support.ts";

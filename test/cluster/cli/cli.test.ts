@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { cli } from "../../unit/cli/inprocess.ts";
+import { cli } from "../../unit/cli/in-process.ts";
 import { endAll, fenceline, type Run } from "../../unit/cli/fenceline.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";

@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll } from "vitest";
 import { loadKubeConfig } from "../../../src/kube/config.ts";
 import { makeTransport } from "../../../src/kube/transport.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { kubeForgetContract } from "../../contract/kubewatch.ts";
+import { kubeForgetContract } from "../../contract/kube-watch.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";

@@ -3,7 +3,7 @@
  * cluster of its own: other tests run whole controllers, which would help along.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import type { FencedResource } from "../../../src/api/fencedresource.ts";
+import type { FencedResource } from "../../../src/api/fenced-resource.ts";
 import type { LeaseObject } from "../../../src/api/lease.ts";
 import { confirmDelete, leaseName, sequenceName } from "../../../src/api/names.ts";
 import type { HolderId } from "../../../src/core/lease.ts";

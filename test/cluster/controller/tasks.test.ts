@@ -3,7 +3,7 @@
  * Nobody there runs Jobs: what their pods would say, the test says.
  */
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
-import type { FencedTask } from "../../../src/api/fencedtask.ts";
+import type { FencedTask } from "../../../src/api/fenced-task.ts";
 import { grant } from "../../../src/core/lease.ts";
 import type { Token } from "../../../src/core/token.ts";
 import { makeLeases } from "../../../src/kube/leases.ts";

@@ -1,7 +1,7 @@
 /** Tasks on a real API server: who may say what of one, and what is written of it. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { audience } from "../../../src/api/names.ts";
-import { taskPath } from "../../../src/api/taskhttp.ts";
+import { taskPath } from "../../../src/api/task-http.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";

@@ -5,9 +5,9 @@ import { leaderLease, leaseName, systemNamespace } from "../../../src/api/names.
 import { makeCoordinatorClient } from "../../../src/holder/client.ts";
 import { makeHolder } from "../../../src/holder/holder.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { makeHttpClient } from "../../../src/runtime/httpclient.ts";
+import { makeHttpClient } from "../../../src/runtime/http/client.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
-import { makeLimitEach } from "../../../src/runtime/limiteach.ts";
+import { makeLimitEach } from "../../../src/runtime/limit-each.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";

@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { imageRepository } from "../../../src/api/injection.ts";
 import { inject } from "../../../src/webhook/inject.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { patched } from "../../support/jsonpatch.ts";
+import { patched } from "../../support/json-patch.ts";
 import { optedIn, settings as base, type TestContainer, type TestPod } from "../../support/pods.ts";
 import { kubectlWith, refusal } from "../crds/support.ts";
 import { enforced } from "./support.ts";

@@ -1,7 +1,7 @@
 /** A real API server, a real PostgreSQL and a controller between them, as an installation has them. */
 import { readFile, writeFile } from "node:fs/promises";
 import path from "node:path";
-import type { FencedResource } from "../../../src/api/fencedresource.ts";
+import type { FencedResource } from "../../../src/api/fenced-resource.ts";
 import { systemAccount, systemNamespace } from "../../../src/api/names.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";

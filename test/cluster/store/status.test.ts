@@ -1,5 +1,5 @@
 import { afterAll } from "vitest";
-import { statusHarness } from "../../contract/statusharness.ts";
+import { statusHarness } from "../../contract/status-harness.ts";
 import { storeContract } from "../../contract/store.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { asController } from "../controller/account.ts";

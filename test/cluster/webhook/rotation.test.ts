@@ -8,7 +8,7 @@ import { KubeError } from "../../../src/kube/errors.ts";
 import { makeKubeClient } from "../../../src/kube/client.ts";
 import { makeTransport } from "../../../src/kube/transport.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { splitBundle } from "../../../src/runtime/x509.ts";
+import { splitBundle } from "../../../src/runtime/tls/x509.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { type Controller, install, startController } from "../../support/fenceline/install.ts";

@@ -1,11 +1,11 @@
 /** What platforms do to an installation: nodes are drained, ports closed, and users given, as OpenShift does. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/api/names.ts";
-import { crds } from "../../../src/cli/crds.ts";
+import { crds } from "../../../src/cli/commands/crds.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
 import { helm, roll, upgrade } from "../../support/e2e/installation.ts";
-import { cli } from "../../unit/cli/inprocess.ts";
+import { cli } from "../../unit/cli/in-process.ts";
 
 const lab = sharedNodes();
 const { openShop } = sharedInstallation(lab);

@@ -10,7 +10,7 @@ import { exec } from "../../harness/local-cluster/exec.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { installed } from "../../support/e2e/installation.ts";
 import { buildImage } from "../../harness/local-cluster/image.ts";
-import { cli } from "../../unit/cli/inprocess.ts";
+import { cli } from "../../unit/cli/in-process.ts";
 
 interface Rule {
   apiGroups?: string[];

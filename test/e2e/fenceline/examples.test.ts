@@ -27,7 +27,9 @@ test("job.yaml runs under a token, and is what the guide shows", async () => {
   await kubectl("wait", "job/import", "--for=condition=Complete", "--timeout=90s");
   expect(await logs("job/import", "import")).toMatch(/^my token is \d+\n$/);
   const [, ...manifest] = readFileSync(path.join(deploy, "examples/job.yaml"), "utf8").split("\n");
-  expect(readFileSync(path.join(deploy, "../docs/install.md"), "utf8")).toContain(manifest.join("\n"));
+  expect(readFileSync(path.join(deploy, "../docs/getting-started/installation.md"), "utf8")).toContain(
+    manifest.join("\n"),
+  );
 });
 
 if (long)

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { systemNamespace } from "../../../src/api/names.ts";
 import { wallTime } from "../../../src/core/time.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { belongTogether, issueAuthority, splitBundle } from "../../../src/runtime/x509.ts";
+import { belongTogether, issueAuthority, splitBundle } from "../../../src/runtime/tls/x509.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { configure, roll, scale } from "../../support/e2e/installation.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";

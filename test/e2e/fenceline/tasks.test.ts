@@ -1,6 +1,6 @@
 /**
  * What can go wrong with an attempt at a task, in real pods: who owns the task before and after, under which token, how
- * many of its steps were done, how often a bank outside was asked to charge, and where it ends, as docs/tasks.md says it.
+ * many of its steps were done, how often a bank outside was asked to charge, and where it ends, as docs/guides/tasks.md says it.
  * Each step is a row, written once whoever does it.
  */
 import { readFileSync } from "node:fs";
@@ -37,7 +37,7 @@ const bankOf = ({ resource }: Shop) => ({
 
 /** The table of the guide, by what goes wrong. */
 const guide = new Map(
-  readFileSync(path.join(import.meta.dirname, "../../../docs/tasks.md"), "utf8")
+  readFileSync(path.join(import.meta.dirname, "../../../docs/guides/tasks.md"), "utf8")
     .split("\n")
     .filter((line) => line.endsWith(` ${steps} | 1 | Succeeded |`))
     .map((line) => [line.split(" | ")[0]?.slice(2), line]),

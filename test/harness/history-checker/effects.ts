@@ -9,7 +9,7 @@ import {
   ofKind,
   type Violation,
 } from "./history.ts";
-import { nobody } from "../../../src/controller/boundaryplan.ts";
+import { nobody } from "../../../src/controller/resource/boundary-plan.ts";
 import { named } from "./ownership.ts";
 
 /** A mark told or an effect accepted, somewhen from `from` to `until`. */

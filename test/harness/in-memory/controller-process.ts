@@ -1,16 +1,16 @@
-/** One process as src/serve.ts puts it together, without its servers: coordinator and controller on one set of watches. */
-import type { FencedResource } from "../../../src/api/fencedresource.ts";
-import type { FencedSequence } from "../../../src/api/fencedsequence.ts";
+/** One process as src/server/serve.ts puts it together, without its servers: coordinator and controller on one set of watches. */
+import type { FencedResource } from "../../../src/api/fenced-resource.ts";
+import type { FencedSequence } from "../../../src/api/fenced-sequence.ts";
 import type { LeaseObject } from "../../../src/api/lease.ts";
 import { leaderLease, leaseAnnotations, resourceLabel, systemNamespace } from "../../../src/api/names.ts";
-import { resourceSpec } from "../../../src/api/resourcespec.ts";
+import { resourceSpec } from "../../../src/api/resource-spec.ts";
 import type { Boundaries } from "../../../src/boundary/access.ts";
-import { type Controller, makeController } from "../../../src/controller/controller.ts";
-import { makeLeaseCache } from "../../../src/coordinator/leasecache.ts";
+import { type Controller, makeController } from "../../../src/controller/resource/controller.ts";
+import { makeLeaseCache } from "../../../src/coordinator/lease-cache.ts";
 import { type CoordinatorOptions, makeCoordinator } from "../../../src/coordinator/coordinator.ts";
 import type { CoordinatorDeps } from "../../../src/coordinator/deps.ts";
-import { makeWaiterStatus } from "../../../src/coordinator/waiterstatus.ts";
-import { makeWaitingEvents } from "../../../src/coordinator/waitevents.ts";
+import { makeWaiterStatus } from "../../../src/coordinator/waiter-status.ts";
+import { makeWaitingEvents } from "../../../src/coordinator/wait-events.ts";
 import type { ResourceSpec } from "../../../src/core/resource.ts";
 import { makeKubeClient } from "../../../src/kube/client.ts";
 import type { EventRecorder } from "../../../src/kube/events.ts";
@@ -22,7 +22,7 @@ import type { Transport } from "../../../src/kube/types.ts";
 import type { Clock, Random } from "../../../src/runtime/clock.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
-import { makeStatusStore } from "../../../src/store/status.ts";
+import { makeStatusStore } from "../../../src/token-store/status.ts";
 
 export interface ProcessOptions {
   name: string;

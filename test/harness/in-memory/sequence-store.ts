@@ -1,6 +1,6 @@
 import type { Token } from "../../../src/core/token.ts";
-import { nextBlock } from "../../../src/store/block.ts";
-import type { ResourceKey, SequenceStore } from "../../../src/store/port.ts";
+import { nextBlock } from "../../../src/token-store/block.ts";
+import type { ResourceKey, SequenceStore } from "../../../src/token-store/port.ts";
 
 interface MemorySequence {
   base: Token;

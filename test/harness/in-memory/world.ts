@@ -2,7 +2,7 @@
  * A small world on one fake clock: an API server in memory, coordinators on it, and by hand what the controller would do.
  * Everything from the transport upwards is the shipped code.
  */
-import type { FencedResource } from "../../../src/api/fencedresource.ts";
+import type { FencedResource } from "../../../src/api/fenced-resource.ts";
 import type { LeaseObject } from "../../../src/api/lease.ts";
 import {
   apiVersion,
@@ -11,9 +11,9 @@ import {
   resourceLabel,
   sequenceName,
 } from "../../../src/api/names.ts";
-import { resourceSpec } from "../../../src/api/resourcespec.ts";
+import { resourceSpec } from "../../../src/api/resource-spec.ts";
 import { makeBoundaries } from "../../../src/boundary/registry.ts";
-import { makeLeaseCache } from "../../../src/coordinator/leasecache.ts";
+import { makeLeaseCache } from "../../../src/coordinator/lease-cache.ts";
 import { type CoordinatorOptions, makeCoordinator } from "../../../src/coordinator/coordinator.ts";
 import type { ResourceReader } from "../../../src/coordinator/deps.ts";
 import type { Token } from "../../../src/core/token.ts";
@@ -31,10 +31,10 @@ import { makeReflector } from "../../../src/kube/reflector.ts";
 import type { WriteResult } from "../../../src/kube/types.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
-import type { SequenceStore } from "../../../src/store/port.ts";
-import { makeStatusStore } from "../../../src/store/status.ts";
+import type { SequenceStore } from "../../../src/token-store/port.ts";
+import { makeStatusStore } from "../../../src/token-store/status.ts";
 import { makeFakeClock, makeFakeRandom, settle } from "../../support/clock.ts";
-import { makeFakeBoundary } from "../../support/fakeboundary.ts";
+import { makeFakeBoundary } from "../../support/fake-boundary.ts";
 import { makeMemApi } from "../../../src/dev/memapi/memapi.ts";
 
 const issuer = "this-cluster";

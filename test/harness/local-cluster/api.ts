@@ -10,7 +10,7 @@ import {
   hasControllerManager,
   issueCertificates,
   kubeconfigFile,
-} from "./controlplane.ts";
+} from "./control-plane.ts";
 import { makeLabFolder } from "./folder.ts";
 import { Lab } from "./lab.ts";
 import { Pki } from "./pki.ts";

@@ -184,7 +184,7 @@ Examples:
   npm run cluster -- down
 
 Nodes have the images busybox:1, localhost/pause:1 and ${repository}:${tag}, built from this checkout:
-there is no way out to a registry. In the shell, helm install works as docs/install.md prints it.
+there is no way out to a registry. In the shell, helm install works as docs/getting-started/installation.md prints it.
 No kubeconfig of yours is read or changed.`,
   )
   .enablePositionalOptions()

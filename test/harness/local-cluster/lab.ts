@@ -5,7 +5,7 @@ import { Agent, request } from "undici";
 import { Cluster, type ClusterAccess } from "./cluster.ts";
 import { administrator, Component, type ComponentSpec, type Surroundings } from "./component.ts";
 import { ClusterError, failureFolder } from "./config.ts";
-import { anotherApiserver, kubeconfigFile } from "./controlplane.ts";
+import { anotherApiserver, kubeconfigFile } from "./control-plane.ts";
 import { Faults } from "./faults.ts";
 import { removeLab } from "./folder.ts";
 import { Pki } from "./pki.ts";

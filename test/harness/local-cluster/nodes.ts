@@ -14,7 +14,7 @@ import {
   issueCertificates,
   kubeconfigFile,
   schedulerSpec,
-} from "./controlplane.ts";
+} from "./control-plane.ts";
 import { makeLabFolder } from "./folder.ts";
 import { Lab, type LabState } from "./lab.ts";
 import { Node, boxAddress } from "./node.ts";

@@ -37,7 +37,7 @@ export const page = (
 
 <!-- The tables are written by \`npm run model\`. -->
 
-\`fenceline.pml\` is the protocol of \`docs/protocol.md\` for one resource, in Promela: coordinators with stale caches and lost answers, the controller's part, a boundary, and a world that deletes, copies and restores. Time does not occur in it: a Lease may be taken from its holder at any moment, so what holds here holds for every clock. \`npm run model\` checks it with Debian's \`spin\` and \`gcc\`, within about two minutes and 2.5 GB, and writes this page; the ordinary test run does the same within smaller bounds.
+\`fenceline.pml\` is the protocol of \`docs/concepts/protocol.md\` for one resource, in Promela: coordinators with stale caches and lost answers, the controller's part, a boundary, and a world that deletes, copies and restores. Time does not occur in it: a Lease may be taken from its holder at any moment, so what holds here holds for every clock. \`npm run model\` checks it with Debian's \`spin\` and \`gcc\`, within about two minutes and 2.5 GB, and writes this page; the ordinary test run does the same within smaller bounds.
 
 ## Nothing breaks
 

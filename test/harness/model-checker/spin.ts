@@ -1,4 +1,4 @@
-/** Runs Spin on the model of the protocol: docs/model/fenceline.pml. */
+/** Runs Spin on the model of the protocol: docs/development/model/fenceline.pml. */
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Bounds } from "./scenarios.ts";
 
-export const modelFile = join(import.meta.dirname, "../../../docs/model/fenceline.pml");
+export const modelFile = join(import.meta.dirname, "../../../docs/development/model/fenceline.pml");
 
 const run = promisify(execFile);
 const limits = { timeout: 300_000, maxBuffer: 16 * 1024 * 1024, killSignal: "SIGKILL" } as const;

@@ -1,10 +1,10 @@
 /** From a grant to the gateway: the mark in the ledger's database. */
 import { expect, test } from "vitest";
 import { Rejected, runEffect } from "../../../src/client/effect.ts";
-import { makeGatewayDriver } from "../../../src/boundary/gateway.ts";
+import { makeGatewayDriver } from "../../../src/boundary/gateway/boundary.ts";
 import type { Boundary } from "../../../src/boundary/port.ts";
-import { resourceSpec } from "../../../src/api/resourcespec.ts";
-import { parseFencedResource } from "../../../src/api/fencedresource.ts";
+import { resourceSpec } from "../../../src/api/resource-spec.ts";
+import { parseFencedResource } from "../../../src/api/fenced-resource.ts";
 import type { Token } from "../../../src/core/token.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { startDatabase } from "../../support/postgres/file.ts";

@@ -5,14 +5,14 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { parse, stringify } from "yaml";
 import { afterAll, beforeAll, expect, inject, test, vi } from "vitest";
-import { parseFencedResource } from "../../../src/api/fencedresource.ts";
-import { addKubeRoutes } from "../../../src/dev/apiserver.ts";
+import { parseFencedResource } from "../../../src/api/fenced-resource.ts";
+import { addKubeRoutes } from "../../../src/dev/api-server.ts";
 import { makeMemApi } from "../../../src/dev/memapi/memapi.ts";
 import { makeKubeClient } from "../../../src/kube/client.ts";
 import { fencedResourceKind, namespaceKind } from "../../../src/kube/kinds.ts";
-import { certificateFiles } from "../../../src/runtime/certificate.ts";
+import { certificateFiles } from "../../../src/runtime/tls/certificate.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { listen, makeApiServer } from "../../../src/runtime/httpserver.ts";
+import { listen, makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 import { type GatewayCaller, gatewayCaller } from "../../support/gateway/caller.ts";
@@ -201,7 +201,7 @@ test("killed at each step: the guide says what has arrived, and what the other r
       ),
     );
   }
-  const guide = readFileSync(path.join(import.meta.dirname, "../../../docs/gateway.md"), "utf8");
+  const guide = readFileSync(path.join(import.meta.dirname, "../../../docs/guides/gateway.md"), "utf8");
   expect(guide).toContain(`| --- | --- | --- | --- |\n${(await Promise.all(rows)).join("\n")}\n\n`);
 }, 180_000);
 

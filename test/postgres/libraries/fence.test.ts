@@ -432,8 +432,8 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   });
 });
 
-test("each example of docs/client.md does what it says", async () => {
-  const guide = readFileSync(new URL("../../../docs/client.md", import.meta.url), "utf8");
+test("each example of docs/guides/typescript.md does what it says", async () => {
+  const guide = readFileSync(new URL("../../../docs/guides/typescript.md", import.meta.url), "utf8");
   const examples = [...guide.matchAll(/```js\n\/\/ (\w+)\n([^`]+)```/g)];
   expect(examples.map(([, name]) => name)).toEqual(["Drizzle", "Kysely", "Knex", "Prisma", "pool", "enter"]);
   const config = configAt(server.port);

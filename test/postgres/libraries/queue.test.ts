@@ -1,6 +1,6 @@
 /**
  * A queue that people have (Graphile Worker), when one of its workers stood still for longer than its lock lasts: the same
- * job without a token, and as docs/postgres-recipes.md prints it.
+ * job without a token, and as docs/guides/sql-recipes.md prints it.
  */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -133,8 +133,8 @@ test("without a token the late worker's rows are stored again, and it completes 
   });
 });
 
-test("as docs/postgres-recipes.md has it the late rows and the late mail are refused, and the job stays with the other", async () => {
-  const guide = readFileSync(new URL("../../../docs/postgres-recipes.md", import.meta.url), "utf8");
+test("as docs/guides/sql-recipes.md has it the late rows and the late mail are refused, and the job stays with the other", async () => {
+  const guide = readFileSync(new URL("../../../docs/guides/sql-recipes.md", import.meta.url), "utf8");
   const [, recipe = ""] = /```js\n\/\/ queue consumer\n([^`]+)```/.exec(guide) ?? [];
   const AsyncFunction = Object.getPrototypeOf(async () => {}).constructor;
   await db.admin.query(

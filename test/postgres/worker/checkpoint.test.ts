@@ -293,8 +293,8 @@ test("a dump brings rows and checkpoint, and both are closed until the controlle
   expect(await readCheckpoint(worker, { resource, token: 6n })).toBe(100);
 });
 
-test("docs/client.md: the import goes on where the last one ended", async () => {
-  const guide = readFileSync(new URL("../../../docs/client.md", import.meta.url), "utf8");
+test("docs/guides/typescript.md: the import goes on where the last one ended", async () => {
+  const guide = readFileSync(new URL("../../../docs/guides/typescript.md", import.meta.url), "utf8");
   const [, example = ""] = /```js\n\/\/ an import\n([^`]+)```/.exec(guide) ?? [];
   const AsyncFunction = Object.getPrototypeOf(async () => {}).constructor;
   const guarded = await emptyTable(5);

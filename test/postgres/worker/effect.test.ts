@@ -233,7 +233,10 @@ describe("runEffect", () => {
       grant usage on schema shop to worker; grant all on shop.orders to worker;
       select fenceline.guard('shop.orders', 'shop/orders')`);
     await db.advance("shop/orders", 42);
-    const guide = readFileSync(path.join(import.meta.dirname, "../../../docs/effects.md"), "utf8");
+    const guide = readFileSync(
+      path.join(import.meta.dirname, "../../../docs/guides/side-effects.md"),
+      "utf8",
+    );
     const programs = [...guide.matchAll(/```js\n([^`]*(?:`[^`\n]+`[^`]*)*)```/g)].map(([, text = ""]) =>
       text.replaceAll(/^import .*\n/gm, ""),
     );

@@ -1,5 +1,5 @@
 /**
- * Looks for the first seed that kills each mutant, and writes docs/mutants.md:
+ * Looks for the first seed that kills each mutant, and writes docs/development/mutants.md:
  *
  *     npm run mutants -- [--seeds 2000] [NAME]…
  *

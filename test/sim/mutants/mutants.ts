@@ -1,6 +1,6 @@
 /**
- * The shipped code with one thing wrong: each rule of docs/protocol.md that is marked [R] left out alone, under the name
- * that the model in docs/model gives it, and slips of the kind that pass a review. A mutant is a change of text, made
+ * The shipped code with one thing wrong: each rule of docs/concepts/protocol.md that is marked [R] left out alone, under the name
+ * that the model in docs/development/model gives it, and slips of the kind that pass a review. A mutant is a change of text, made
  * while a module is loaded by a process that was started for it: shipped code has no switch for any of this.
  */
 
@@ -25,13 +25,13 @@ const edit = (file: string, find: string, put: string): Edit => ({ file, find, p
 const acquire = "src/coordinator/acquire.ts";
 const commit = "src/coordinator/commit.ts";
 const advance = "src/coordinator/boundary.ts";
-const keep = "src/coordinator/renewrelease.ts";
+const keep = "src/coordinator/renew-release.ts";
 const lease = "src/core/lease.ts";
 const observation = "src/core/observation.ts";
 const leases = "src/kube/leases.ts";
 const client = "src/kube/client.ts";
-const status = "src/store/status.ts";
-const reconcile = "src/controller/boundaryapply.ts";
+const status = "src/token-store/status.ts";
+const reconcile = "src/controller/resource/boundary-apply.ts";
 const effects = "src/core/effect.ts";
 const ledger = "src/ledger/run.ts";
 const tasks = "src/core/task.ts";
@@ -222,7 +222,7 @@ export const mutants: readonly Mutant[] = [
     edit(
       acquire,
       'import { commitGrant } from "./commit.ts";',
-      'import { reserveToken } from "./choosetoken.ts";\nimport { commitGrant } from "./commit.ts";',
+      'import { reserveToken } from "./choose-token.ts";\nimport { commitGrant } from "./commit.ts";',
     ),
     edit(
       acquire,
@@ -499,7 +499,7 @@ export const mutants: readonly Mutant[] = [
     "fresh-from-the-cache",
     "what has to be read fresh comes from the cache where there is one",
     edit(
-      "src/coordinator/leasecache.ts",
+      "src/coordinator/lease-cache.ts",
       "const before = cache.get(resource)?.lease.view.resourceVersion;",
       "const cached = cache.get(resource);\n  if (cached !== undefined) return cached;\n  const before = cache.get(resource)?.lease.view.resourceVersion;",
     ),
@@ -513,7 +513,7 @@ export const mutants: readonly Mutant[] = [
     "mark-ignored",
     "a block is reserved without regard to the boundary's mark",
     edit(
-      "src/store/block.ts",
+      "src/token-store/block.ts",
       "const base = higher(ceiling, upTo(atLeast));",
       "const base = higher(ceiling, upTo(atLeast < 0n ? atLeast : 0n));",
     ),
@@ -521,8 +521,8 @@ export const mutants: readonly Mutant[] = [
   slip(
     "nobody-woken",
     "whoever waits is not woken by the release",
-    edit("src/coordinator/leasecache.ts", "changes.on(key, wake);", "void wake;"),
-    edit("src/coordinator/waitqueue.ts", "changes.on(resource, wake);", "void wake;"),
+    edit("src/coordinator/lease-cache.ts", "changes.on(key, wake);", "void wake;"),
+    edit("src/coordinator/wait-queue.ts", "changes.on(resource, wake);", "void wake;"),
     edit(
       "src/coordinator/turns.ts",
       "until = step.until < deadline ? step.until : deadline;",
@@ -533,7 +533,7 @@ export const mutants: readonly Mutant[] = [
     "never-opened",
     "the controller does not open a boundary that closed",
     edit(
-      "src/controller/boundaryplan.ts",
+      "src/controller/resource/boundary-plan.ts",
       'if (check.closing !== undefined) return { kind: "reopen", closing: check.closing };',
       "",
     ),
@@ -614,7 +614,7 @@ export const mutants: readonly Mutant[] = [
     "fresh_write",
     "a change is written on condition that nothing else was written since it was decided",
     edit(
-      "src/task/tasks.ts",
+      "src/task-store/tasks.ts",
       "const written = await client.updateStatus(fencedTaskKind, { ...object, status }, signal);",
       `const newest = await client.get(fencedTaskKind, ref, signal);
         const over = newest.outcome === "found" ? newest.object : object;
@@ -635,12 +635,12 @@ export const mutants: readonly Mutant[] = [
     "stale_exit",
     "exit code 0 is no success where the resource was lost before",
     edit(
-      "src/controller/tasks/end.ts",
+      "src/controller/task/end.ts",
       'if (right === "lost")',
       'if (right === "lost" && work.kind !== "done")',
     ),
     edit(
-      "src/controller/tasks/end.ts",
+      "src/controller/task/end.ts",
       "code === lostExitCode",
       "code === lostExitCode && name === gateContainer",
     ),

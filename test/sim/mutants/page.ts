@@ -1,9 +1,9 @@
-/** docs/mutants.md: the one place that says which seed kills which mutant. */
+/** docs/development/mutants.md: the one place that says which seed kills which mutant. */
 import { join } from "node:path";
 import type { Killed } from "./search.ts";
 import { type Mutant, mutants } from "./mutants.ts";
 
-export const pageFile = join(import.meta.dirname, "../../../docs/mutants.md");
+export const pageFile = join(import.meta.dirname, "../../../docs/development/mutants.md");
 
 const row = (mutant: Mutant, { seed, invariant, message }: Killed): string =>
   `| \`${mutant.name}\` | ${mutant.says} | ${seed} | ${invariant} | ${message} |`;
@@ -47,7 +47,7 @@ A check that cannot fail shows nothing. Each line is the shipped code with one t
 
     FENCELINE_MUTANT=spent-twice node --import ./test/sim/mutants/patch.ts test/sim/mutants/kill.ts 1 100
 
-Invariants are those of [the protocol](protocol.md); \`expiry\` is a Lease taken before its time, \`order\` a history that no single owner's register allows.
+Invariants are those of [the protocol](../concepts/protocol.md); \`expiry\` is a Lease taken before its time, \`order\` a history that no single owner's register allows.
 
 ## Rules
 
@@ -67,7 +67,7 @@ ${table("slip", kills)}
 
 ## Effects outside
 
-Rules of [the ledger](effects.md), left out in a simulation of their own: \`twice\` is an effect that happened twice, \`lost\` one that happened and is called undone, \`invented\` the reverse, \`stuck\` one that never ends, \`stale\` a request that left long after the resource had gone to another owner.
+Rules of [the ledger](../guides/side-effects.md), left out in a simulation of their own: \`twice\` is an effect that happened twice, \`lost\` one that happened and is called undone, \`invented\` the reverse, \`stuck\` one that never ends, \`stale\` a request that left long after the resource had gone to another owner.
 
 | rule | what it says | seeds | breaks | in words |
 | --- | --- | --- | --- | --- |
@@ -75,7 +75,7 @@ ${table("effect", kills)}
 
 ## Tasks
 
-Rules of [tasks](tasks.md), left out in a simulation of their own, which judges every write of a task by what its attempts really did: \`invented\` is an end on record that did not happen so, \`late\` the word of an old attempt that changed more than its own record, \`adopted\` an outcome of an attempt that does not count, \`again\` a task that had ended and went on by itself, \`tries\` a failure too many, \`two\` attempts that count at a time, \`skipped\` a step that nobody did, \`stuck\` a task that never ends.
+Rules of [tasks](../guides/tasks.md), left out in a simulation of their own, which judges every write of a task by what its attempts really did: \`invented\` is an end on record that did not happen so, \`late\` the word of an old attempt that changed more than its own record, \`adopted\` an outcome of an attempt that does not count, \`again\` a task that had ended and went on by itself, \`tries\` a failure too many, \`two\` attempts that count at a time, \`skipped\` a step that nobody did, \`stuck\` a task that never ends.
 
 | rule | what it says | seeds | breaks | in words |
 | --- | --- | --- | --- | --- |

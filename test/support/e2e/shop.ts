@@ -5,7 +5,7 @@
 import path from "node:path";
 import type { Client } from "pg";
 import { rolldown } from "rolldown";
-import type { FencedTaskStatus } from "../../../src/api/fencedtask.ts";
+import type { FencedTaskStatus } from "../../../src/api/fenced-task.ts";
 import { taskLabel } from "../../../src/api/names.ts";
 import { boxAddress } from "../../harness/local-cluster/node.ts";
 import type { NodesLab } from "../../harness/local-cluster/nodes.ts";

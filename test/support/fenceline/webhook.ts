@@ -4,7 +4,7 @@ import { injectPath } from "../../../src/api/injection.ts";
 import { systemNamespace, systemService } from "../../../src/api/names.ts";
 import { injectionWebhook } from "../../../src/manifests/webhook.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { listen, makeApiServer } from "../../../src/runtime/httpserver.ts";
+import { listen, makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import type { InjectionSettings } from "../../../src/webhook/inject.ts";
 import { addInjection, type RouteDeps } from "../../../src/webhook/route.ts";

@@ -2,8 +2,8 @@
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { parseBoundary } from "../../../src/api/boundaryspec.ts";
-import { type UpstreamProfile, upstreamProfile } from "../../../src/api/gatewayconfig.ts";
+import { parseBoundary } from "../../../src/api/boundary-spec.ts";
+import { type UpstreamProfile, upstreamProfile } from "../../../src/api/gateway-config.ts";
 import { problem } from "../../../src/api/problem.ts";
 import type { Token } from "../../../src/core/token.ts";
 import { addGateway } from "../../../src/gateway/http.ts";
@@ -12,9 +12,9 @@ import { makeUpstreams, type UpstreamOptions } from "../../../src/gateway/upstre
 import { makeMemoryLedger } from "../../../src/ledger/memory.ts";
 import type { Ledger } from "../../../src/ledger/port.ts";
 import { DatabaseError } from "../../../src/postgres/errors.ts";
-import { certificateFiles } from "../../../src/runtime/certificate.ts";
+import { certificateFiles } from "../../../src/runtime/tls/certificate.ts";
 import { type Clock, systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { listen, makeApiServer } from "../../../src/runtime/httpserver.ts";
+import { listen, makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { makeGatewayMetrics } from "../../../src/runtime/metrics.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";

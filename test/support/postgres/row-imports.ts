@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { type Bypass, findBypasses } from "../../../src/postgres/statements/bypasses.ts";
-import { dropDdlGuard } from "../../../src/postgres/schema/ddlguard.ts";
+import { dropDdlGuard } from "../../../src/postgres/schema/ddl-guard.ts";
 import { until } from "../../harness/local-cluster/process.ts";
 import { type Lab, runProgram } from "../../harness/postgres-servers/lab.ts";
 import type { PostgresServer } from "../../harness/postgres-servers/server.ts";

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import type { CheckReport } from "../../../src/cli/doctor/checks.ts";
 import { failed } from "../../../src/dev/memapi/status.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { cli } from "./inprocess.ts";
+import { cli } from "./in-process.ts";
 import { controller, type Manifest, memoryInstallation } from "./installation.ts";
 
 const installation = memoryInstallation();
@@ -86,7 +86,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
       ),
     "FL015",
     "the API server does not reach the webhook (context deadline exceeded)",
-    "set port: 10250 in the chart, or open 8443: docs/install.md",
+    "set port: 10250 in the chart, or open 8443: docs/getting-started/installation.md",
   ],
   [
     "a worker without a Role",

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { granted, refusal, shortMs, type ScriptedCoordinator, startCoordinator } from "./coordinator.ts";
-import { cli, type Said } from "./inprocess.ts";
+import { cli, type Said } from "./in-process.ts";
 import { makeFakeClock } from "../../support/clock.ts";
 import { endAll, exec, isAlive, type Run } from "./fenceline.ts";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, expect, it } from "vitest";
-import { cli } from "./inprocess.ts";
+import { cli } from "./in-process.ts";
 import { memoryInstallation } from "./installation.ts";
 
 const installation = memoryInstallation();

@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, beforeEach, expect } from "vitest";
 import { parseAllDocuments } from "yaml";
-import { addKubeRoutes } from "../../../src/dev/apiserver.ts";
+import { addKubeRoutes } from "../../../src/dev/api-server.ts";
 import { resources } from "../../../src/dev/memapi/kinds.ts";
 import { makeMemApi, type MemApi } from "../../../src/dev/memapi/memapi.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { type HttpsApp, listen, makeApiServer } from "../../../src/runtime/httpserver.ts";
+import { type HttpsApp, listen, makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
-import { send } from "../../contract/kuberequests.ts";
+import { send } from "../../contract/kube-requests.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 
 export interface Manifest {

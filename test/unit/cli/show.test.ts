@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { parseFencedResource } from "../../../src/api/fencedresource.ts";
+import { parseFencedResource } from "../../../src/api/fenced-resource.ts";
 import { leaseSchema } from "../../../src/api/lease.ts";
 import { leaseAnnotations, leaseName, resourceLabel } from "../../../src/api/names.ts";
-import { crds } from "../../../src/cli/crds.ts";
-import { outputOf, record, resourceNamed } from "../../../src/cli/get.ts";
-import { cells, heads, secondsBetween, resourceView, timeOf } from "../../../src/cli/show.ts";
-import { columns, paintFor, printable, span } from "../../../src/cli/text.ts";
+import { crds } from "../../../src/cli/commands/crds.ts";
+import { outputOf, record, resourceNamed } from "../../../src/cli/commands/get.ts";
+import { cells, heads, secondsBetween, resourceView, timeOf } from "../../../src/cli/output/show.ts";
+import { columns, paintFor, printable, span } from "../../../src/cli/output/text.ts";
 
 const now = timeOf("2026-12-01T00:01:00.000000Z");
 if (now === undefined) throw new Error("no time");

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startDev, type TestServer } from "../../../src/dev/testing.ts";
 import { ok, type Received, startCoordinator } from "./coordinator.ts";
 import { endAll, fenceline, type Run } from "./fenceline.ts";
-import { cli, type Said } from "./inprocess.ts";
+import { cli, type Said } from "./in-process.ts";
 
 const timeout = 60_000;
 let dev: TestServer;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { noToken, type Token } from "../../../src/core/token.ts";
 import { fencedResourceKind } from "../../../src/kube/kinds.ts";
-import { behind, FakeBoundary, fakeBoundaries } from "./fakeboundary.ts";
+import { behind, FakeBoundary, fakeBoundaries } from "./fake-boundary.ts";
 import { key, makeWorld, type World } from "./world.ts";
 
 const alice = "user:a/1";

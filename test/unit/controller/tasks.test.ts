@@ -5,7 +5,7 @@ import { fencedTaskKind, jobKind } from "../../../src/kube/kinds.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
 import { answered, answerLost, makeBarrier, requestLost } from "../../harness/in-memory/faults.ts";
 import { written } from "../../support/actor.ts";
-import { makeTaskWorld, template } from "./taskworld.ts";
+import { makeTaskWorld, template } from "./task-world.ts";
 
 /** The task as it was applied, under a controller that leads until the end of the test. */
 const applied = async (

@@ -1,14 +1,14 @@
 /** A controller on an API server in memory, in time that the test moves, and somebody who acts as the coordinator. */
 import { onTestFinished } from "vitest";
-import type { FencedResource, FencedResourceStatus } from "../../../src/api/fencedresource.ts";
-import type { FencedSequence } from "../../../src/api/fencedsequence.ts";
+import type { FencedResource, FencedResourceStatus } from "../../../src/api/fenced-resource.ts";
+import type { FencedSequence } from "../../../src/api/fenced-sequence.ts";
 import { leaseName, sequenceName } from "../../../src/api/names.ts";
 import type { Boundaries } from "../../../src/boundary/access.ts";
 import { makeBoundaries } from "../../../src/boundary/registry.ts";
 import { makeKubeClient } from "../../../src/kube/client.ts";
 import type { Happening } from "../../../src/kube/events.ts";
 import { fencedResourceKind, fencedSequenceKind, leaseKind, namespaceKind } from "../../../src/kube/kinds.ts";
-import type { ResourceKey } from "../../../src/store/port.ts";
+import type { ResourceKey } from "../../../src/token-store/port.ts";
 import { makeActor, written } from "../../support/actor.ts";
 import { makeFakeClock, makeFakeRandom } from "../../support/clock.ts";
 import { type ControllerProcess, startController } from "../../support/controller.ts";

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
-import type { DevServer } from "../../../src/runtime/devserver.ts";
+import type { DevServer } from "../../../src/runtime/dev-server.ts";
 import { endAll, fenceline, type Run, script } from "../cli/fenceline.ts";
 
 /** Ends the process with 99 where it looks for anybody else. */

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { startDevGateway } from "../../support/gateway/dev.ts";
 import { startUpstream, type Upstream } from "../../support/gateway/upstream.ts";
 import { endAll, fenceline } from "../cli/fenceline.ts";
-import { cli } from "../cli/inprocess.ts";
+import { cli } from "../cli/in-process.ts";
 
 let upstream: Upstream;
 let home: string;

@@ -1,4 +1,4 @@
-/** The tests that README.md and docs/dev.md show pass as they are printed. */
+/** The tests that README.md and docs/getting-started/quickstart.md show pass as they are printed. */
 import { execFile } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -44,7 +44,10 @@ it("TypeScript: that of the README, under node:test", { timeout }, async () => {
 });
 
 it("Python", { timeout }, async () => {
-  writeFileSync(path.join(folder, "test_worker.py"), block("docs/dev.md", "python", "unittest"));
+  writeFileSync(
+    path.join(folder, "test_worker.py"),
+    block("docs/getting-started/quickstart.md", "python", "unittest"),
+  );
   const { stderr } = await run("python3", ["-m", "unittest", "test_worker"], { cwd: folder, env });
   expect(stderr).toMatch(/Ran 1 test in [^]*\nOK\n/);
 });
@@ -53,7 +56,10 @@ it("Go", { timeout }, async () => {
   const module = path.join(folder, "go");
   mkdirSync(module);
   writeFileSync(path.join(module, "go.mod"), "module worker\n\ngo 1.24\n");
-  writeFileSync(path.join(module, "worker_test.go"), block("docs/dev.md", "go", "testing"));
+  writeFileSync(
+    path.join(module, "worker_test.go"),
+    block("docs/getting-started/quickstart.md", "go", "testing"),
+  );
   // As the test cluster is built, so that Go's own packages are compiled once.
   const { stdout } = await run("go", ["test", "-v", "."], {
     cwd: module,

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { makeDevResources } from "../../../src/dev/resources.ts";
-import { behind, FakeBoundary, fakeBoundaries } from "../controller/fakeboundary.ts";
+import { behind, FakeBoundary, fakeBoundaries } from "../controller/fake-boundary.ts";
 import { makeWorld, name, namespace } from "../controller/world.ts";
 
 test("a boundary that is in order now is seen when somebody asks, not at the controller's next look", async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { PostgresDriver } from "../../../src/boundary/driver.ts";
+import type { PostgresDriver } from "../../../src/boundary/postgres/driver.ts";
 import { unissued } from "../../../src/boundary/port.ts";
 import type { ResourceSpec } from "../../../src/core/resource.ts";
 import { noToken, type Token } from "../../../src/core/token.ts";

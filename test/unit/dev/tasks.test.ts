@@ -1,7 +1,7 @@
 /** What attempts and operators may say of a task: the coordinator's routes, over the API server in memory. */
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { taskPath } from "../../../src/api/taskhttp.ts";
+import { taskPath } from "../../../src/api/task-http.ts";
 import { startDev, type TestServer } from "../../../src/dev/testing.ts";
 import { type Answer, type Caller, type Held, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
 

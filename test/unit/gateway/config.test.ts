@@ -2,8 +2,8 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { readGatewayConfig } from "../../../src/config.ts";
-import { cli } from "../cli/inprocess.ts";
+import { readGatewayConfig } from "../../../src/server/config.ts";
+import { cli } from "../cli/in-process.ts";
 
 let folder: string;
 beforeAll(async () => {
@@ -20,13 +20,13 @@ const read = async (text: string) => {
 const least = "certificate: { certFile: a, keyFile: b }\ndatabase: { urlFile: c }\n";
 
 test("the gateway takes the configuration of its guide", async () => {
-  const guide = await readFile(path.join(import.meta.dirname, "../../../docs/gateway.md"), "utf8");
+  const guide = await readFile(path.join(import.meta.dirname, "../../../docs/guides/gateway.md"), "utf8");
   const [, example = ""] = /```yaml\n(listen:[^]*?)```/.exec(guide) ?? [];
   expect(await read(example)).toMatchObject({ allowedUpstreams: ["https://api.stripe.com"] });
 });
 
 test("and the profile of its guide, which says how a service is asked", async () => {
-  const guide = await readFile(path.join(import.meta.dirname, "../../../docs/gateway.md"), "utf8");
+  const guide = await readFile(path.join(import.meta.dirname, "../../../docs/guides/gateway.md"), "utf8");
   const [, example = ""] = /```yaml\n(profiles:[^]*?)```/.exec(guide) ?? [];
   expect(await read(least + example)).toMatchObject({
     profiles: { bank: { probe: { absent: "rejected" } } },

@@ -486,7 +486,7 @@ test("an answer that was kept long enough is gone, and its key stays used", asyn
 
 test("the guide's program does what it says", async () => {
   const gateway = await start();
-  const guide = await readFile(path.join(import.meta.dirname, "../../../docs/gateway.md"), "utf8");
+  const guide = await readFile(path.join(import.meta.dirname, "../../../docs/guides/gateway.md"), "utf8");
   const [, program = ""] = /```js\n([^]*?)\n```/.exec(guide) ?? [];
   const dispatcher = new Agent({ connect: { ca: gateway.ca } });
   const values = {

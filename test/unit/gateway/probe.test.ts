@@ -2,14 +2,14 @@
 import { writeFile } from "node:fs/promises";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { upstreamProfile } from "../../../src/api/gatewayconfig.ts";
+import { upstreamProfile } from "../../../src/api/gateway-config.ts";
 import { readProbe } from "../../../src/gateway/probe.ts";
 import { effectRecord } from "../../../src/ledger/record.ts";
 import { type FakeClock, makeFakeClock } from "../../support/clock.ts";
 import { gatewayCaller } from "../../support/gateway/caller.ts";
 import { startGateway, type TestGateway } from "../../support/gateway/serve.ts";
 import { startUpstream, type Upstream } from "../../support/gateway/upstream.ts";
-import { cli } from "../cli/inprocess.ts";
+import { cli } from "../cli/in-process.ts";
 
 const bank = {
   path: "/payments?request={key}",

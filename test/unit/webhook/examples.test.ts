@@ -3,8 +3,8 @@ import { globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
-import { parseFencedTask } from "../../../src/api/fencedtask.ts";
-import { attemptJob } from "../../../src/controller/tasks/job.ts";
+import { parseFencedTask } from "../../../src/api/fenced-task.ts";
+import { attemptJob } from "../../../src/controller/task/job.ts";
 import { inject } from "../../../src/webhook/inject.ts";
 import { settings, type TestContainer, type TestPod } from "../../support/pods.ts";
 

@@ -6,12 +6,12 @@ import { afterAll, describe, expect, test } from "vitest";
 import { injectPath } from "../../../src/api/injection.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { makeApiServer } from "../../../src/runtime/httpserver.ts";
+import { makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { inject } from "../../../src/webhook/inject.ts";
 import { addInjection } from "../../../src/webhook/route.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
-import { patched } from "../../support/jsonpatch.ts";
+import { patched } from "../../support/json-patch.ts";
 import { optedIn, review, settings, type TestContainer, type TestPod } from "../../support/pods.ts";
 
 const some = <T>(arbitrary: fc.Arbitrary<T>) => fc.option(arbitrary, { nil: undefined });

@@ -3,12 +3,12 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import { bodyMaxBytes } from "../../../src/api/http.ts";
 import { injectPath, reviewMaxBytes } from "../../../src/api/injection.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { listen, makeApiServer } from "../../../src/runtime/httpserver.ts";
+import { listen, makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import type { RouteDeps } from "../../../src/webhook/route.ts";
 import { addInjection } from "../../../src/webhook/route.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
-import { patched } from "../../support/jsonpatch.ts";
+import { patched } from "../../support/json-patch.ts";
 import { optedIn, review, settings } from "../../support/pods.ts";
 
 const { cert, key } = makeCertificate({ commonName: "webhook" });

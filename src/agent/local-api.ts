@@ -1,0 +1,150 @@
+/** What an app may ask its agent, on 127.0.0.1. The state is judged anew for each answer. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { HoldView } from "../holder/lease.ts";
+import type { Clock } from "../runtime/clock.ts";
+import type { Moments } from "../runtime/moment.ts";
+import { type PlainServer, servePlain } from "../runtime/http/plain-server.ts";
+import { sendJson, sendProblem } from "./responses.ts";
+import type { PodHolds } from "./pod-holds.ts";
+import type { PodTask } from "./pod-task.ts";
+import { holdingOf, type ResourceHold } from "./resource-hold.ts";
+import { taskRoutes } from "./task-routes.ts";
+
+interface LocalDeps {
+  podHolds: PodHolds;
+  task: PodTask | undefined;
+  clock: Clock;
+  moments: Moments;
+}
+
+/** How often a stream without events gets a keep-alive, in milliseconds. */
+const keepAliveMs = 15_000;
+/** A gate that waits longer asks again, in milliseconds. */
+const gateMs = 25_000;
+
+/** Not held, and whether it may be again. */
+const sendNotHeld = (response: ServerResponse, { resource }: ResourceHold, seen: HoldView): void => {
+  const { state, reason = "released" } = seen;
+  if (state === "lost" || state === "released")
+    return sendProblem(response, "lost", {
+      detail: `${resource} is ${state}: start nothing, and stop what depends on it`,
+      state,
+      reason,
+    });
+  const detail =
+    seen.trouble ?? (seen.waitingFor === undefined ? "not granted yet" : `held by ${seen.waitingFor}`);
+  sendProblem(response, "not_held", {
+    detail: `${resource} is ${state}: ${detail}: start nothing new`,
+    state,
+  });
+};
+
+const check = (hold: ResourceHold, response: ServerResponse): void => {
+  const seen = hold.view();
+  if (seen.state !== "held") return sendNotHeld(response, hold, seen);
+  response.writeHead(204);
+  response.end();
+};
+
+/** Server-sent events: the state at once, then each change of it. */
+const stream = (hold: ResourceHold, response: ServerResponse, deps: LocalDeps): void => {
+  response.writeHead(200, { "content-type": "text/event-stream", "cache-control": "no-store" });
+  let sent = "";
+  const send = (seen: HoldView): void => {
+    const now = [seen.state, seen.token, seen.reason].join();
+    if (now === sent) return;
+    sent = now;
+    response.write(`event: state\ndata: ${JSON.stringify(holdingOf(hold.resource, seen, deps.moments))}\n\n`);
+  };
+  let cancel: (() => void) | undefined;
+  const live = (): void => {
+    // After a freeze the right may be lost: that is sent first.
+    send(hold.view());
+    response.write(":\n\n");
+    cancel = deps.clock.timer(keepAliveMs, live);
+  };
+  const off = hold.subscribe(send);
+  send(hold.view());
+  cancel = deps.clock.timer(keepAliveMs, live);
+  response.on("close", () => {
+    off();
+    cancel?.();
+  });
+};
+
+const release = async (hold: ResourceHold, response: ServerResponse): Promise<void> => {
+  const end = await hold.finish();
+  switch (end.kind) {
+    case "released":
+      return sendJson(response, 200, { released: true });
+    case "gone":
+      return sendJson(response, 200, { released: false, reason: end.reason });
+    case "never_held":
+      return sendJson(response, 200, { released: false, reason: "released" });
+    case "unknown":
+      return sendProblem(response, "outcome_unknown", {
+        detail: `${end.detail}: ask again; it ends with its lease at the latest`,
+      });
+  }
+};
+
+const gate = async ({ podHolds, clock }: LocalDeps, response: ServerResponse) => {
+  const over = new AbortController();
+  const cancel = clock.timer(gateMs, () => over.abort());
+  response.on("close", () => over.abort());
+  const answer = await podHolds.gate(over.signal);
+  cancel();
+  if (answer === undefined) sendJson(response, 202, { open: false });
+  else if (answer === "open") sendJson(response, 200, { open: true });
+  else sendJson(response, 409, { open: false, ...answer });
+};
+
+/** Serves until closed. Throws where the address cannot be had. */
+export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServer> => {
+  const { podHolds, task, moments } = deps;
+  const holds = new Map(podHolds.holds.map((hold) => [hold.name, hold]));
+  /** By address: an app may ask before every write, so this goes ahead of all else. */
+  const checks = new Map(podHolds.holds.map((hold) => [`/v1/holdings/${hold.name}/check`, hold]));
+
+  const handle = (request: IncomingMessage, response: ServerResponse): void => {
+    const { method, url = "" } = request;
+    const checked = method === "GET" ? checks.get(url) : undefined;
+    if (checked !== undefined) return check(checked, response);
+    const [path = ""] = url.split("?");
+    const asked = `${method} ${path}`;
+    if (asked === "GET /v1/holdings") {
+      const holdings = podHolds.holds.map((hold) => holdingOf(hold.resource, hold.view(), moments));
+      return sendJson(response, 200, { holdings });
+    }
+    if (asked === "POST /v1/gate") return void gate(deps, response);
+    const [, name = "", verb = ""] = /^\/v1\/holdings\/([^/]+)(?:\/([a-z]+))?$/.exec(path) ?? [];
+    const hold = holds.get(name);
+    if (name !== "" && hold === undefined)
+      return sendProblem(response, "unknown_resource", {
+        detail: `this pod asks for no resource called ${name.slice(0, 253)}`,
+      });
+    if (hold !== undefined)
+      switch (`${method} ${verb}`) {
+        case "GET ":
+          return sendJson(response, 200, holdingOf(hold.resource, hold.view(), moments));
+        case "GET check":
+          return check(hold, response);
+        case "GET events":
+          return stream(hold, response, deps);
+        case "POST release":
+          return void release(hold, response);
+        default:
+      }
+    const ofTask = hold === undefined ? undefined : taskRoutes.get(`${method} ${verb}`);
+    if (ofTask !== undefined && task !== undefined) return void ofTask(task, request, response);
+    if (ofTask !== undefined)
+      return sendProblem(response, "unknown_task", {
+        detail: "this pod is no attempt at a FencedTask: name one in the label fenceline.dev/task of the pod",
+      });
+    sendProblem(response, "unknown_path", {
+      detail: `there is no ${asked.slice(0, 300)}: check the address`,
+    });
+  };
+
+  return servePlain({ local: true, port, connections: 128 }, handle);
+};

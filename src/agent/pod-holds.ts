@@ -1,0 +1,277 @@
+/**
+ * The rights of a pod, which belong together: asked for in the order of their names, so that two pods never wait for one
+ * another, and begun anew together when one is lost.
+ *
+ * | phase | all held | wait over without one | one lost | container starts again | the pod ends |
+ * | --- | --- | --- | --- | --- | --- |
+ * | asking | complete | failed (`Block` without time-out, `Start`: asks on) | not yet begun to work: asking anew; else stays | – | ended |
+ * | complete | – | – | as shown by its state; `Start` with `Report`: asking anew once the others ran out | lost or finished: asking anew | ended |
+ * | failed | – | – | – | asking anew, also when the gate asks again | ended |
+ * | skipped | – | – | – | – | ended |
+ *
+ * With `Skip` a resource that is busy before the app was ever let start leads to skipped: the pod ends with success. Where the
+ * pod is an attempt at a FencedTask, that is begun between "all held" and complete; refused, it leads to failed.
+ */
+import type { LossAction, Wait } from "../api/agent-config.ts";
+import { after, elapsed, type MonoTime } from "../core/time.ts";
+import { acquireRetryMs } from "../holder/backoff.ts";
+import { slept, type WaitEnd } from "../holder/wait.ts";
+import type { RuntimeDeps } from "../runtime/deps.ts";
+import type { SkipNote } from "./files.ts";
+import type { PodTask } from "./pod-task.ts";
+import type { SavedHolds } from "./saved-holds.ts";
+import { isLive, type ResourceHold } from "./resource-hold.ts";
+import { errorOf } from "../core/message.ts";
+
+/** Why the app may not start. */
+export interface HoldFailure {
+  kind: "busy" | "lost" | "failed" | "unreachable";
+  /** One line that names the resource. */
+  detail: string;
+}
+
+export interface PodHolds {
+  readonly holds: readonly ResourceHold[];
+  /** Takes up what was left by an agent before this one, and begins to ask. Throws where nothing can be kept. */
+  start(): void;
+  /** Resolves when the kubelet may go on to the next container; with false where `signal` or the agent's end came first. */
+  startable(signal: AbortSignal): Promise<boolean>;
+  /** What is lost for good, so that the app has to end; undefined: nothing. */
+  fault(): string | undefined;
+  /** For how long the app has gone on since a right of it was lost; 0 where none is. Milliseconds. */
+  workAfterLossMs(): number;
+  /** A container of the app has started; its second start begins a new attempt where a right is over. */
+  started(container: string): void;
+  /** Resolves when all is held, or with what is in the way; undefined when `signal` was aborted before. */
+  gate(signal: AbortSignal): Promise<"open" | HoldFailure | undefined>;
+  /** The app has ended: gives everything back, each in one request of at most 2 s. */
+  end(): Promise<void>;
+}
+
+export interface PodHoldsDeps extends RuntimeDeps {
+  holds: readonly ResourceHold[];
+  saved: SavedHolds;
+  skip: SkipNote;
+  task: PodTask | undefined;
+  wait: Wait;
+  waitTimeoutMs: number | undefined;
+  onLoss: LossAction;
+}
+
+/** More containers than a pod has: anybody who reaches the agent may name one, and the oldest are forgotten. */
+const mostContainers = 256;
+
+/** With `Fail` and `Skip`: how long to wait for a coordinator that does not answer, in milliseconds. */
+const contactMs = 10_000;
+
+type NoRight = Exclude<WaitEnd, { kind: "granted" | "given_up" }>;
+
+export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
+  const { holds, saved, skip, task, wait, waitTimeoutMs, onLoss, clock, random, log } = deps;
+  const standby = wait === "Start" && onLoss === "Report";
+  const asksOnce = wait === "Fail" || wait === "Skip";
+  const containers = new Set<string>();
+  let phase: "asking" | "complete" | "failed" | "skipped" | "ended" = "asking";
+  let failure: HoldFailure | undefined;
+  /** The gate has reported the failure: when it asks again, the kubelet tries again. */
+  let reported = false;
+  /** The app was allowed to start: from now on a loss is reported to it; before, the pod just asks again. */
+  let opened = false;
+  let round = new AbortController();
+  let decided = Promise.withResolvers<void>();
+  /** All holds are being changed together: what they report meanwhile is ignored. */
+  let changing = false;
+  /** Since when a right of the app is lost. */
+  let lostAt: MonoTime | undefined;
+
+  const lostHold = (): ResourceHold | undefined => holds.find((hold) => hold.view().state === "lost");
+
+  const decide = (next: typeof phase): void => {
+    phase = next;
+    decided.resolve();
+  };
+
+  /** Until this round is decided, or `signal` is aborted. */
+  const decision = async (signal: AbortSignal): Promise<void> => {
+    const stopped = Promise.withResolvers<void>();
+    signal.addEventListener("abort", () => stopped.resolve(), { once: true });
+    await Promise.race([decided.promise, stopped.promise]);
+  };
+
+  const giveAllBack = () => Promise.all(holds.map((hold) => hold.giveBack("released")));
+
+  const fail = async (why: HoldFailure): Promise<void> => {
+    failure = why;
+    log.warn({ error: why.detail }, "the app does not start");
+    decide("failed");
+    await giveAllBack();
+  };
+
+  const skipTurn = async (why: string): Promise<void> => {
+    log.info({ why }, "the pod skips its turn");
+    skip.leave(`fenceline: this turn is skipped: ${why}`);
+    decide("skipped");
+    await giveAllBack();
+  };
+
+  /** Asks until this right is held; what is in the way if that may end. */
+  const askFor = async (
+    hold: ResourceHold,
+    until: MonoTime | undefined,
+    signal: AbortSignal,
+  ): Promise<NoRight | undefined> => {
+    for (let failures = 1; ; failures += 1) {
+      const left = until === undefined ? undefined : Math.max(0, elapsed(clock.mono(), until));
+      const patience = asksOnce
+        ? { waitMs: 0, contactMs }
+        : left === undefined
+          ? {}
+          : { waitMs: left, contactMs: left };
+      const end = await hold.acquire(patience, signal);
+      if (end.kind === "granted" || end.kind === "given_up" || signal.aborted) return undefined;
+      if (asksOnce || (until !== undefined && clock.mono() >= until)) return end;
+      const { detail } = failureOf(hold.resource, end);
+      hold.trouble(detail);
+      log.warn({ resource: hold.resource, error: detail }, "not granted: asking again later");
+      const pause = Math.min(acquireRetryMs(failures, undefined, random), left ?? Infinity);
+      if (!(await slept(clock, pause, signal))) return undefined;
+    }
+  };
+
+  const ask = async (signal: AbortSignal, returning: Promise<unknown>): Promise<void> => {
+    await returning;
+    const until =
+      wait === "Block" && waitTimeoutMs !== undefined ? after(clock.mono(), waitTimeoutMs) : undefined;
+    for (const hold of holds) {
+      if (signal.aborted) return;
+      if (isLive(hold.view()) || hold.finished()) continue;
+      const end = await askFor(hold, until, signal);
+      if (signal.aborted) return;
+      if (end === undefined) continue;
+      const why = failureOf(hold.resource, end);
+      // What was begun and lost is no turn to skip.
+      return wait === "Skip" && end.kind === "busy" && !opened ? skipTurn(why.detail) : fail(why);
+    }
+    for (const hold of holds) hold.settle();
+    // settle() reads each state. That may have reported a loss, and begun the next round.
+    if (signal.aborted) return;
+    const refusal = await task?.begin(signal);
+    if (signal.aborted) return;
+    if (refusal !== undefined)
+      return fail({
+        kind: "failed",
+        detail: `task ${task?.name}: refused (${refusal.code}): ${refusal.detail}`,
+      });
+    saved.open();
+    opened = true;
+    decide("complete");
+  };
+
+  /** A new round. `anew`: with new attempts for all; what the old ones held is given back first. */
+  const begin = (anew: boolean): void => {
+    round.abort();
+    round = new AbortController();
+    const { signal } = round;
+    if (phase !== "asking") decided = Promise.withResolvers();
+    phase = "asking";
+    failure = undefined;
+    reported = false;
+    changing = true;
+    const returning = anew ? holds.map((hold) => hold.giveBack("waiting")) : [];
+    changing = false;
+    ask(signal, Promise.all(returning)).catch((error: unknown) => {
+      const failed = errorOf(error);
+      log.error({ error: failed }, "asking for the pod's rights failed: beginning anew");
+      void slept(clock, 1000, signal).then((whole) => {
+        if (whole) begin(false);
+      });
+    });
+  };
+
+  const onHoldChange = (): void => {
+    lostAt = opened && lostHold() !== undefined ? (lostAt ?? clock.mono()) : undefined;
+    const over = phase === "failed" || phase === "skipped" || phase === "ended";
+    if (changing || over || lostHold() === undefined) return;
+    if (!opened) return begin(true);
+    round.abort();
+    if (!standby) return;
+    changing = true;
+    const live = holds.filter((hold) => isLive(hold.view()));
+    for (const hold of live) hold.letGo();
+    if (live.length === 0) for (const hold of holds) if (!hold.finished()) hold.forget();
+    changing = false;
+    if (live.length === 0) begin(false);
+  };
+
+  return {
+    holds,
+    start() {
+      opened = saved.opened();
+      if (wait === "Start" && !opened) {
+        saved.open();
+        opened = true;
+      }
+      for (const hold of holds) hold.restore();
+      for (const hold of holds) hold.subscribe(onHoldChange);
+      if (skip.left()) {
+        decide("skipped");
+        void giveAllBack();
+      } else if (lostHold() === undefined) begin(false);
+      else onHoldChange();
+    },
+    async startable(signal) {
+      if (wait === "Start") return true;
+      const undecided = () => phase === "asking";
+      while (undecided() && !signal.aborted) await decision(signal);
+      return phase === "complete" || phase === "failed" || phase === "skipped";
+    },
+    fault() {
+      const lost = lostHold();
+      if (lost !== undefined) return `${lost.resource}: lost: ${lost.view().reason}`;
+      return phase === "failed" ? failure?.detail : undefined;
+    },
+    workAfterLossMs: () => (lostAt === undefined ? 0 : elapsed(lostAt, clock.mono())),
+    started(container) {
+      const again = containers.delete(container);
+      containers.add(container);
+      const [oldest] = containers;
+      if (containers.size > mostContainers && oldest !== undefined) containers.delete(oldest);
+      const over = phase === "failed" || lostHold() !== undefined || holds.some((hold) => hold.finished());
+      if (!again || !over || phase === "ended") return;
+      log.info({ container }, "a container of the app started again: a new attempt");
+      begin(true);
+    },
+    async gate(signal) {
+      if (reported && phase !== "ended") begin(true);
+      await decision(signal);
+      const lost = lostHold();
+      if (lost !== undefined) {
+        reported = true;
+        return { kind: "lost", detail: `${lost.resource}: lost: ${lost.view().reason}` };
+      }
+      if (phase === "complete" || phase === "skipped") return "open";
+      if (failure === undefined) return undefined;
+      reported = true;
+      return failure;
+    },
+    async end() {
+      round.abort();
+      decide("ended");
+      await task?.flush();
+      await giveAllBack();
+    },
+  };
+};
+
+const failureOf = (resource: string, end: NoRight): HoldFailure => {
+  switch (end.kind) {
+    case "busy":
+      return { kind: "busy", detail: `${resource}: busy: ${end.detail}` };
+    case "lost":
+      return { kind: "lost", detail: `${resource}: lost before it was held: ${end.reason}` };
+    case "refused":
+      return { kind: "failed", detail: `${resource}: refused (${end.code}): ${end.detail}` };
+    case "unreachable":
+      return { kind: "unreachable", detail: `${resource}: the coordinator cannot be reached: ${end.detail}` };
+  }
+};

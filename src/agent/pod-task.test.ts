@@ -1,0 +1,210 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { type FakeClock, makeFakeClock, makeFakeRandom } from "../../test/support/clock.ts";
+import type { Token } from "../core/token.ts";
+import type { HeldBody, Reply } from "../holder/client.ts";
+import type { HoldView } from "../holder/lease.ts";
+import type { TaskCheckpoint } from "../holder/task-client.ts";
+import { silentLogger } from "../runtime/logger.ts";
+import { makePodTask, type PodTask } from "./pod-task.ts";
+import { openSavedHolds } from "./saved-holds.ts";
+
+const attempt = "0f8fad5b-d9cb-469f-a165-70867728950e";
+const silent: Reply<never> = { kind: "silent", message: "connection refused", lasting: false };
+const refusal = (code: string, more = {}): Reply<never> => ({
+  kind: "refused",
+  problem: { code, detail: "says the test", ...more },
+});
+
+let folder: string;
+let clock: FakeClock;
+/** What the coordinator was told, and when. */
+let told: { at: number; what: string }[];
+let answers: { begin: Reply<{ checkpoint?: TaskCheckpoint }>[]; checkpoint: Reply<never>[] };
+let held: HeldBody | undefined;
+let lose: () => void;
+
+const ok = <T>(value: T): Reply<T> => ({ kind: "ok", sentAt: clock.mono(), value });
+
+const agent = (): PodTask =>
+  makePodTask({
+    name: "shop/import",
+    id: "import-1",
+    hold: {
+      resource: "shop/orders",
+      held: () => held,
+      subscribe(listener: (view: HoldView) => void) {
+        lose = () => {
+          held = undefined;
+          listener({ state: "lost", safeForMs: 0 });
+        };
+        return () => {};
+      },
+    },
+    folder,
+    client: {
+      async begin(task, { token, id }) {
+        told.push({ at: clock.mono(), what: `begin ${task} ${id} ${token}` });
+        return answers.begin.shift() ?? ok({});
+      },
+      async checkpoint(_, { token, sequence, value }) {
+        told.push({ at: clock.mono(), what: `${token}: ${sequence} ${value}` });
+        await clock.sleep(10);
+        return answers.checkpoint.shift() ?? ok({ sequence });
+      },
+      async end(_, { token, outcome, reason }) {
+        told.push({ at: clock.mono(), what: `${token}: ${outcome} ${reason}` });
+        return ok({ resource: "shop/orders", state: outcome, reason: "Completed" });
+      },
+    },
+    saved: openSavedHolds(path.join(folder, "state")),
+    clock,
+    random: makeFakeRandom(),
+    log: silentLogger,
+  });
+
+const whats = () => told.map(({ what }) => what);
+const signal = new AbortController().signal;
+const file = () => path.join(folder, "checkpoint");
+
+beforeEach(() => {
+  folder = mkdtempSync(path.join(tmpdir(), "fenceline-task-"));
+  clock = makeFakeClock();
+  told = [];
+  answers = { begin: [], checkpoint: [] };
+  held = { attempt, token: 42n as Token };
+});
+afterEach(() => rmSync(folder, { recursive: true }));
+
+describe("an attempt is begun", () => {
+  it("once it is answered: silence, and a coordinator that cannot work, are asked again", async () => {
+    answers.begin = [
+      silent,
+      refusal("store_unavailable", { retryAfterMs: 100 }),
+      ok({ checkpoint: { sequence: 7, value: "row 7" } }),
+    ];
+    const task = agent();
+    const begun = task.begin(signal);
+    await clock.advance(10_000);
+    expect(await begun).toBeUndefined();
+    expect(whats()).toEqual(Array.from({ length: 3 }, () => "begin shop/import import-1 42"));
+    expect(task.checkpoint()).toEqual({ sequence: 7, value: "row 7" });
+    expect(readFileSync(file(), "utf8")).toBe("row 7");
+  });
+
+  it.each(["task_ended", "stale_fencing_token", "unknown_task", "a_code_of_tomorrow"])(
+    "not after %s, which is asked for once",
+    async (code) => {
+      answers.begin = [refusal(code)];
+      expect(await agent().begin(signal)).toMatchObject({ code });
+      expect(told).toHaveLength(1);
+    },
+  );
+
+  it("no more once the right has ended", async () => {
+    const over = new AbortController();
+    answers.begin = Array.from({ length: 99 }, () => silent);
+    const begun = agent().begin(over.signal);
+    await clock.advance(1000);
+    over.abort();
+    await begun;
+    const { length } = told;
+    await clock.advance(60_000);
+    expect(told).toHaveLength(length);
+  });
+
+  it("once for each token: the next agent beside the same app takes it up, and after a loss it is begun anew", async () => {
+    answers.begin = [ok({ checkpoint: { sequence: 7, value: "row 7" } }), ok({})];
+    await agent().begin(signal);
+    const next = agent();
+    await next.begin(signal);
+    expect(told).toHaveLength(1);
+    expect(next.checkpoint()).toEqual({ sequence: 7, value: "row 7" });
+    held = { attempt, token: 43n as Token };
+    await next.begin(signal);
+    expect(whats().at(-1)).toBe("begin shop/import import-1 43");
+    expect(next.checkpoint()).toBeUndefined();
+    expect(existsSync(file())).toBe(false);
+  });
+});
+
+describe("checkpoints", () => {
+  let task: PodTask;
+  const keep = (sequence: number, value = `row ${sequence}`) => task.keep({ sequence, value });
+  const kept = (sequence: number) => ({ kind: "ok", value: { sequence } });
+
+  beforeEach(async () => {
+    task = agent();
+    await task.begin(signal);
+    told = [];
+  });
+
+  it("the first goes at once; of those that come faster than one in two seconds the last one wins and answers all", async () => {
+    const first = keep(1);
+    await clock.advance(0);
+    const all = [first, ...[2, 3, 4].map((sequence) => keep(sequence))];
+    await clock.advance(100);
+    expect(told).toEqual([{ at: 0, what: "42: 1 row 1" }]);
+    expect(readFileSync(file(), "utf8")).toBe("row 1");
+    await clock.advance(2000);
+    expect(told.slice(1)).toEqual([{ at: 2010, what: "42: 4 row 4" }]);
+    expect(await Promise.all(all)).toMatchObject([kept(1), kept(4), kept(4), kept(4)]);
+    await clock.advance(10_000);
+    const later = keep(5);
+    await clock.advance(100);
+    expect(told.at(-1)).toEqual({ at: 12_100, what: "42: 5 row 5" });
+    expect(await later).toMatchObject(kept(5));
+  });
+
+  it("one whose answer was lost may be repeated: while it is on its way, and later", async () => {
+    const [first, again] = [keep(1), keep(1)];
+    await clock.advance(100);
+    expect(await Promise.all([first, again, keep(1)])).toMatchObject([kept(1), kept(1), kept(1)]);
+    expect(told).toHaveLength(1);
+  });
+
+  it("an older sequence, or the same with another value, is refused", async () => {
+    const first = keep(5);
+    const odd = { kind: "refused", problem: { code: "checkpoint_out_of_order" } };
+    expect(await Promise.all([keep(4), keep(5, "other")])).toMatchObject([odd, odd]);
+    await clock.advance(100);
+    await first;
+    expect(await keep(4)).toMatchObject(odd);
+    expect(told).toHaveLength(1);
+  });
+
+  it("what the coordinator refuses is not kept, and may be given anew", async () => {
+    answers.checkpoint = [refusal("stale_fencing_token")];
+    const first = keep(1);
+    await clock.advance(100);
+    expect(await first).toMatchObject({ kind: "refused", problem: { code: "stale_fencing_token" } });
+    expect(task.checkpoint()).toBeUndefined();
+    const again = keep(1);
+    await clock.advance(2000);
+    expect(await again).toMatchObject(kept(1));
+  });
+
+  it("a coordinator that does not answer is asked on; when the right ends, all who wait are told", async () => {
+    answers.checkpoint = Array.from({ length: 99 }, () => silent);
+    const waiting = [keep(1), keep(2)];
+    await clock.advance(5000);
+    expect(told.length).toBeGreaterThan(2);
+    lose();
+    await clock.advance(100);
+    const lost = { kind: "refused", problem: { code: "lost" } };
+    expect(await Promise.all(waiting)).toMatchObject([lost, lost]);
+    expect(await task.end("Succeeded")).toMatchObject(lost);
+  });
+
+  it("the end is told after them, and waits for no pause", async () => {
+    void keep(1);
+    await clock.advance(0);
+    void keep(2);
+    const end = task.end("Failed", "no disk");
+    await clock.advance(100);
+    expect(whats()).toEqual(["42: 1 row 1", "42: 2 row 2", "42: Failed no disk"]);
+    expect(await end).toMatchObject({ kind: "ok", value: { state: "Failed" } });
+  });
+});

@@ -1,0 +1,272 @@
+/**
+ * One resource of the pod: the attempt that stands for it now, what the app is shown of it, and what is remembered.
+ *
+ * An attempt that ended never holds again; a hold may be given the next one.
+ */
+import type { LossReason } from "../core/loss.ts";
+import type { HeldBody } from "../holder/client.ts";
+import type { Holder, HolderAttempt, ReleaseEnd } from "../holder/holder.ts";
+import type { HoldView } from "../holder/lease.ts";
+import type { WaitEnd } from "../holder/wait.ts";
+import type { Grant } from "../holder/wire.ts";
+import type { Random } from "../runtime/clock.ts";
+import type { Logger } from "../runtime/logger.ts";
+import type { Moments } from "../runtime/moment.ts";
+import type { AppFiles } from "./files.ts";
+import type { SavedHolds, SavedHold } from "./saved-holds.ts";
+import { errorOf } from "../core/message.ts";
+
+export interface ResourceHoldDeps {
+  holder: Holder;
+  saved: SavedHolds;
+  moments: Moments;
+  files: AppFiles;
+  random: Random;
+  log: Logger;
+  /** What people see as the holder's name. */
+  label: string | undefined;
+}
+
+export interface ResourceHold {
+  /** Without the namespace. */
+  readonly name: string;
+  /** `namespace/name`. */
+  readonly resource: string;
+  view(): HoldView;
+  /** The attempt and its token, while it has one. */
+  held(): HeldBody | undefined;
+  /** Whether the app said that its work with this resource is over. */
+  finished(): boolean;
+  subscribe(listener: (view: HoldView) => void): () => void;
+  /** Takes up what an agent before this one left. To be called once, first. */
+  restore(): void;
+  /** Asks for the right, with a new attempt or the one that was left unanswered; resolves when the wait is over. */
+  acquire(options: { waitMs?: number; contactMs?: number }, signal: AbortSignal): Promise<WaitEnd>;
+  /** Says why the next try has to wait. */
+  trouble(text: string): void;
+  /** Ends the attempt and gives it back; shown as `next` from now on, unless it is lost and over for good. */
+  giveBack(next: "waiting" | "released"): Promise<ReleaseEnd>;
+  /** As {@link giveBack}, by the app's own word. */
+  finish(): Promise<ReleaseEnd>;
+  /** Renews no more: the right runs out by its own term. */
+  letGo(): void;
+  /** Forgets an attempt that is over. */
+  forget(): void;
+  /** Writes the present state to the saved holds and to the app's files. Throws where they cannot be written. */
+  settle(): void;
+}
+
+export const isLive = ({ state }: HoldView): boolean => state === "held" || state === "uncertain";
+
+const endOf = ({ state, reason }: HoldView): LossReason | undefined => {
+  if (state === "lost") return reason ?? "deadline";
+  return state === "released" ? "released" : undefined;
+};
+
+export const makeResourceHold = (namespace: string, name: string, deps: ResourceHoldDeps): ResourceHold => {
+  const { holder, saved, moments, files, random, log } = deps;
+  const resource = `${namespace}/${name}`;
+  const listeners = new Set<(view: HoldView) => void>();
+  let current: HolderAttempt | undefined;
+  let grant: Grant | undefined;
+  let attempt: string | undefined;
+  /** Shown while no attempt stands for the resource. */
+  let rest: HoldView = { state: "waiting", safeForMs: 0 };
+  let finished = false;
+
+  const view = (): HoldView => current?.view() ?? rest;
+
+  const memoryOf = (seen: HoldView): SavedHold | undefined => {
+    if (attempt === undefined) return undefined;
+    const ended = finished ? "released" : endOf(seen);
+    return {
+      attempt,
+      ...(grant === undefined ? {} : { grant, deadline: moments.in(seen.safeForMs) }),
+      ...(ended === undefined ? {} : { ended }),
+    };
+  };
+
+  const show = (seen: HoldView): void =>
+    files.show({
+      state: seen.state,
+      token: seen.token?.toString(),
+      holding: `${JSON.stringify(holdingOf(resource, seen, moments))}\n`,
+    });
+
+  // A gained right is saved before the app sees it; a lost one is hidden from the app before it is saved.
+  const settle = (): void => {
+    const seen = view();
+    if (!isLive(seen)) show(seen);
+    saved.write(name, memoryOf(seen));
+    if (isLive(seen)) show(seen);
+  };
+
+  /** What was logged last of a wait. */
+  let logged: string | undefined;
+  const logWait = ({ state, trouble, detail }: HoldView): void => {
+    const why = state === "waiting" ? (trouble ?? detail) : undefined;
+    if (why !== undefined && why !== logged) log.info({ resource, why }, "waiting");
+    // An attempt that was asked for anew says nothing new.
+    if (why !== undefined || state !== "waiting") logged = why;
+  };
+
+  const changed = (): void => {
+    const seen = view();
+    logWait(seen);
+    for (const listener of listeners) listener(seen);
+    try {
+      settle();
+    } catch (error) {
+      const failed = errorOf(error);
+      log.error({ resource, error: failed }, "the state of a right cannot be written");
+    }
+  };
+
+  const onTerm = (known: Grant): void => {
+    grant = known;
+    changed();
+  };
+
+  const take = (holding: HolderAttempt): void => {
+    current = holding;
+    holding.subscribe(() => {
+      if (current === holding) changed();
+    });
+  };
+
+  const detach = (next: HoldView): HolderAttempt | undefined => {
+    const before = current;
+    current = undefined;
+    rest = next;
+    return before;
+  };
+
+  const releaseOf = async (holding: HolderAttempt | undefined): Promise<ReleaseEnd> => {
+    const end = (await holding?.release()) ?? { kind: "never_held" };
+    if (end.kind !== "never_held") log.info({ resource, outcome: end.kind }, "the right was given back");
+    return end;
+  };
+
+  const giveBack: ResourceHold["giveBack"] = async (next) => {
+    if (next === "released") {
+      const end = await releaseOf(current);
+      if (current === undefined && rest.state === "waiting") rest = { state: "released", safeForMs: 0 };
+      changed();
+      return end;
+    }
+    const before = detach({ state: "waiting", safeForMs: 0 });
+    attempt = undefined;
+    grant = undefined;
+    finished = false;
+    changed();
+    return releaseOf(before);
+  };
+
+  return {
+    name,
+    resource,
+    view,
+    held() {
+      const { token } = view();
+      return attempt === undefined || token === undefined ? undefined : { attempt, token };
+    },
+    finished: () => finished,
+    subscribe(listener) {
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
+    },
+    restore() {
+      const memory = saved.read(name);
+      attempt = memory?.attempt;
+      grant = memory?.grant;
+      finished = memory?.ended === "released";
+      if (memory?.grant === undefined) {
+        if (finished) rest = { state: "released", safeForMs: 0 };
+      } else {
+        const over = memory.deadline === undefined || memory.ended !== undefined;
+        const safeForMs = over || memory.deadline === undefined ? 0 : moments.until(memory.deadline);
+        log.info({ resource, attempt, token: memory.grant.token, safeForMs }, "a right of the agent before");
+        const holding = holder.hold({
+          resource,
+          attempt: memory.attempt,
+          label: deps.label,
+          resume: { grant: memory.grant, safeForMs },
+          onTerm,
+        });
+        if (finished) {
+          rest = { state: "released", safeForMs: 0 };
+          void releaseOf(holding);
+        } else if (memory.ended !== undefined && memory.ended !== "deadline") {
+          rest = { state: "lost", reason: memory.ended, safeForMs: 0 };
+        } else {
+          take(holding);
+        }
+      }
+      settle();
+    },
+    async acquire({ waitMs, contactMs }, signal) {
+      const own = (attempt ??= random.uuid());
+      rest = { state: "waiting", safeForMs: 0 };
+      settle();
+      const holding = holder.hold(
+        { resource, attempt: own, label: deps.label, waitMs, contactMs, onTerm },
+        signal,
+      );
+      take(holding);
+      changed();
+      const end = await holding.granted;
+      if (end.kind === "granted") {
+        const { token, guarantee, openEffects } = end;
+        log.info({ resource, attempt: own, token, guarantee, openEffects }, "granted");
+        return end;
+      }
+      if (current === holding) {
+        detach({ state: finished ? "released" : "waiting", safeForMs: 0 });
+        attempt = undefined;
+        grant = undefined;
+        changed();
+      }
+      // It may have been granted too late to be a right.
+      await releaseOf(holding);
+      return end;
+    },
+    trouble(text) {
+      if (current !== undefined || rest.state !== "waiting") return;
+      rest = { ...rest, trouble: text };
+      changed();
+    },
+    giveBack,
+    async finish() {
+      finished = true;
+      // Should the agent end in the middle, the next one knows that this right is not to be renewed.
+      changed();
+      return giveBack("released");
+    },
+    letGo: () => current?.letGo(),
+    forget() {
+      detach({ state: "waiting", safeForMs: 0 });
+      attempt = undefined;
+      grant = undefined;
+      changed();
+    },
+    settle,
+  };
+};
+
+/** A right as the API and `holding.json` show it. */
+export const holdingOf = (resource: string, seen: HoldView, moments: Moments) => ({
+  resource,
+  state: seen.state,
+  token: seen.token?.toString() ?? null,
+  guarantee: seen.guarantee ?? null,
+  safeForMs: Math.floor(seen.safeForMs),
+  /** Milliseconds since the machine's boot, as in /proc/uptime: lets a reader judge by its own clock. */
+  safeUntilUptimeMs: isLive(seen) ? floorOf(moments.in(seen.safeForMs).uptime) : null,
+  ...(seen.openEffects === undefined ? {} : { openEffects: seen.openEffects }),
+  ...(seen.reason === undefined ? {} : { reason: seen.reason }),
+  ...(seen.waitingFor === undefined ? {} : { waitingFor: seen.waitingFor }),
+  ...(seen.ahead === undefined ? {} : { ahead: seen.ahead }),
+  ...(seen.trouble === undefined ? {} : { trouble: seen.trouble }),
+});
+
+const floorOf = (value: number | null): number | null => (value === null ? null : Math.floor(value));

@@ -1,0 +1,37 @@
+import type { ResourceSpec } from "../core/resource.ts";
+import { defaultRenewInterval } from "../core/timing.ts";
+import { noToken, parseToken } from "../core/token.ts";
+import type { FencedResource } from "./fenced-resource.ts";
+
+const boundaryName = ({ type, postgresql }: FencedResource["spec"]["boundary"]): string =>
+  postgresql === undefined ? type : `${type}, Secret ${postgresql.secretRef.name}`;
+
+const troubleOf = (status: FencedResource["status"]): string | undefined => {
+  const guarded = status?.conditions?.find(({ type }) => type === "BoundaryGuarded");
+  return guarded?.status === "False" && !["NoBoundary", "BoundaryOpen"].includes(guarded.reason)
+    ? guarded.message
+    : undefined;
+};
+
+/** What the protocol needs of a FencedResource that the server sent, defaults filled in. */
+export const resourceSpec = ({ metadata, spec, status }: FencedResource): ResourceSpec => ({
+  namespace: metadata.namespace,
+  name: metadata.name,
+  uid: metadata.uid,
+  deleted: metadata.deletionTimestamp !== undefined,
+  suspended: spec.suspend,
+  durationSeconds: spec.lease.durationSeconds,
+  renewIntervalSeconds: spec.lease.renewIntervalSeconds ?? defaultRenewInterval(spec.lease.durationSeconds),
+  lockDelaySeconds: spec.lease.lockDelaySeconds,
+  floor: parseToken(spec.tokens.floor) ?? noToken,
+  reserve: BigInt(spec.tokens.reserve),
+  store: spec.tokens.store,
+  guarantee: status?.guarantee ?? "Advisory",
+  boundary: {
+    type: spec.boundary.type,
+    advance: spec.boundary.advance,
+    text: JSON.stringify(spec.boundary),
+    name: boundaryName(spec.boundary),
+    trouble: troubleOf(status),
+  },
+});

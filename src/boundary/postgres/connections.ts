@@ -1,0 +1,50 @@
+/** One database each for all resources that name the same login, so that its few connections are few for all of them. */
+import type { DatabaseLogin } from "../../kube/database-login.ts";
+import { type Database, openDatabase } from "../../postgres/database.ts";
+import { makeLimiter, type Limiter } from "../../runtime/limiter.ts";
+import { parseDatabaseUrl } from "../../postgres/url.ts";
+import type { Clock } from "../../runtime/clock.ts";
+
+export interface BoundaryConnection {
+  database: Database;
+  /** The login's own name. */
+  user: string;
+  /** Places for advances that wait. */
+  waiting: Limiter;
+}
+
+export interface Connections {
+  /** `message` says why the URL cannot be used, and never quotes it. */
+  open(login: DatabaseLogin): { ok: true; connection: BoundaryConnection } | { ok: false; message: string };
+  /** Ends all others. */
+  keep(connections: ReadonlySet<BoundaryConnection>): void;
+}
+
+const waitingMost = 2;
+
+export const makeConnections = (clock: Pick<Clock, "timer">): Connections => {
+  const known = new Map<string, BoundaryConnection>();
+  return {
+    open({ url, ca }) {
+      const name = `${url}\n${ca ?? ""}`;
+      const found = known.get(name);
+      if (found !== undefined) return { ok: true, connection: found };
+      const parsed = parseDatabaseUrl(url, ca);
+      if (!parsed.ok) return parsed;
+      const connection = {
+        database: openDatabase(parsed.address, clock),
+        user: parsed.address.user,
+        waiting: makeLimiter(waitingMost),
+      };
+      known.set(name, connection);
+      return { ok: true, connection };
+    },
+    keep(connections) {
+      for (const [name, connection] of known)
+        if (!connections.has(connection)) {
+          known.delete(name);
+          void connection.database.end();
+        }
+    },
+  };
+};

@@ -1,0 +1,151 @@
+/** Our own certificate authority, kept in a Secret of type kubernetes.io/tls and changed by compare-and-set alone. */
+import type { SecretObject } from "../api/k8s.ts";
+import { secretKind } from "../kube/kinds.ts";
+import type { Draft, KubeClient, Ref } from "../kube/types.ts";
+import type { Clock } from "../runtime/clock.ts";
+import type { Logger } from "../runtime/logger.ts";
+import { formatMicroTime } from "../runtime/microtime.ts";
+import {
+  belongTogether,
+  issueAuthority,
+  type Pair,
+  readCertificate,
+  signServing,
+} from "../runtime/tls/x509.ts";
+import { bundleOf, type Keys, type Lives, nextStep, type RotationStep, validity } from "./rotation.ts";
+
+export interface Authority {
+  /**
+   * Takes every rotation step that is due, and resolves with the bundle of trusted authorities. `spread`: the bundle that
+   * all namespaces and the webhook configuration have by now; undefined: none yet. Rejects where the Secret can neither
+   * be read nor written.
+   */
+  rotate(spread: string | undefined, signal?: AbortSignal): Promise<string>;
+}
+
+/** Where each part stands in the Secret. `ca.crt` is for everybody to trust, the keys are for us. */
+const fields = {
+  serving: ["tls.crt", "tls.key"],
+  authority: ["authority.crt", "authority.key"],
+  next: ["next.crt", "next.key"],
+} as const;
+const bundleField = "ca.crt";
+
+const decode = (text: string | undefined): string => Buffer.from(text ?? "", "base64").toString();
+const encode = (text: string): string => Buffer.from(text).toString("base64");
+
+/** A damaged pair is none: whoever starts with it could not serve. */
+const readKeys = (secret: SecretObject | undefined): Keys => {
+  const pair = ([cert, key]: readonly [string, string]): Pair | undefined => {
+    const read = { cert: decode(secret?.data?.[cert]), key: decode(secret?.data?.[key]) };
+    return belongTogether(read) ? read : undefined;
+  };
+  return {
+    serving: pair(fields.serving),
+    authority: pair(fields.authority),
+    next: pair(fields.next),
+    trusted: decode(secret?.data?.[bundleField]),
+  };
+};
+
+const dataOf = (keys: Keys): Record<string, string> => {
+  const data: Record<string, string> = { [bundleField]: encode(keys.trusted) };
+  for (const part of ["serving", "authority", "next"] as const) {
+    const [cert, key] = fields[part];
+    const pair = keys[part];
+    if (pair === undefined) continue;
+    data[cert] = encode(pair.cert);
+    data[key] = encode(pair.key);
+  }
+  return data;
+};
+
+export const makeAuthority = (deps: {
+  client: KubeClient;
+  /** The Secret. */
+  ref: Ref;
+  /** DNS names and addresses of the serving certificate. */
+  names: readonly string[];
+  lives: Lives;
+  clock: Clock;
+  log: Logger;
+}): Authority => {
+  const { client, ref, names, lives, clock, log } = deps;
+
+  const sign = (authority: Pair): Promise<Pair> => {
+    const wanted = validity(clock.wall(), lives.servingSeconds);
+    const end = readCertificate(authority.cert)?.until ?? wanted.until;
+    return signServing(authority, names, { ...wanted, until: wanted.until < end ? wanted.until : end });
+  };
+
+  const newAuthority = (): Promise<Pair> => {
+    const now = clock.wall();
+    return issueAuthority(
+      `Fenceline authority of ${formatMicroTime(now)}`,
+      validity(now, lives.authoritySeconds),
+    );
+  };
+
+  const perform = async (keys: Keys, step: RotationStep): Promise<Keys> => {
+    switch (step.step) {
+      case "nothing":
+      case "retire":
+        return keys;
+      case "found": {
+        const authority = await newAuthority();
+        // Other replicas show what the one before signed for a while yet.
+        return { ...keys, authority, next: undefined, serving: await sign(authority) };
+      }
+      case "announce":
+        return { ...keys, next: await newAuthority() };
+      case "promote":
+        return { ...keys, authority: step.authority, next: undefined, serving: await sign(step.authority) };
+      case "sign":
+        return { ...keys, serving: await sign(step.authority) };
+    }
+  };
+
+  const write = async (
+    found: SecretObject | undefined,
+    keys: Keys,
+    signal?: AbortSignal,
+  ): Promise<boolean> => {
+    const draft: Draft<SecretObject> = {
+      ...(found ?? { metadata: { name: ref.name, namespace: ref.namespace } }),
+      type: found?.type ?? "kubernetes.io/tls",
+      data: dataOf(keys),
+    };
+    const result = await (found === undefined
+      ? client.create(secretKind, draft, signal)
+      : client.update(secretKind, draft, signal));
+    if (result.outcome === "ok") return true;
+    if (result.outcome === "refused")
+      throw new Error(
+        `cannot write Secret ${ref.namespace}/${ref.name}: ${result.message}: see deploy/rbac for the Role`,
+      );
+    // Somebody else was faster, or nobody knows: what is there now decides.
+    return false;
+  };
+
+  return {
+    async rotate(spread, signal) {
+      for (let failures = 0; failures < 5; ) {
+        const read = await client.get(secretKind, ref, signal);
+        const found = read.outcome === "found" ? read.object : undefined;
+        const keys = readKeys(found);
+        const spreadAll = spread !== undefined && spread === keys.trusted;
+        const step = nextStep(keys, clock.wall(), { lives, names, spread: spreadAll });
+        if (step.step === "nothing") return keys.trusted;
+        const changed = await perform(keys, step);
+        const trusted = bundleOf(changed.trusted, [changed.authority, changed.next], clock.wall());
+        if (await write(found, { ...changed, trusted }, signal))
+          log.info({ secret: `${ref.namespace}/${ref.name}`, step: step.step }, "certificates changed");
+        else {
+          failures += 1;
+          await clock.sleep(200 * failures, signal);
+        }
+      }
+      throw new Error(`Secret ${ref.namespace}/${ref.name} changes under every try to write it`);
+    },
+  };
+};

@@ -1,0 +1,81 @@
+/** `fenceline describe`: all that is known of one resource, for a person who wants to know why. */
+import type { Condition } from "../../api/crd.ts";
+import type { Transfer } from "../../api/fenced-resource.ts";
+import { leaseAnnotations, guaranteeMeaning } from "../../api/names.ts";
+import type { WallTime } from "../../core/time.ts";
+import { type ClusterFlags, connect } from "../cluster.ts";
+import type { CliDeps } from "../deps.ts";
+import { resourceNamed } from "./get.ts";
+import { ago, holderText, leaseText, readOne, type ResourceView } from "../output/show.ts";
+import { columns, type Paint, paintFor, printable } from "../output/text.ts";
+import { explain } from "./why.ts";
+
+const facts = (one: ResourceView, now: WallTime): [string, string][] => {
+  const { resource, state, lease } = one;
+  const { spec, status } = resource;
+  const every = spec.lease.renewIntervalSeconds ?? Math.floor(spec.lease.durationSeconds / 3);
+  const forced = lease?.metadata.annotations?.[leaseAnnotations.forced];
+  return [
+    ["Resource", state.resource],
+    ["Guarantee", `${state.guarantee}: ${guaranteeMeaning[state.guarantee]}`],
+    ["Holder", state.holder === null ? "nobody" : holderText(state)],
+    ...(state.holder === null ? [] : ([["Identity", state.holder]] satisfies [string, string][])),
+    ...(state.acquired === null ? [] : ([["Since", ago(state.acquired, now)]] satisfies [string, string][])),
+    ["Lease", `${leaseText(one, now)}; ${spec.lease.durationSeconds} s, renewed every ${every} s`],
+    ...(forced === undefined ? [] : ([["Taken away", forced]] satisfies [string, string][])),
+    [
+      "Tokens",
+      `${state.highestToken === "0" ? "none yet" : `${state.highestToken} granted`}, up to ${status?.tokens?.ceiling ?? "0"} reserved for the next grants (store ${state.store}, floor ${spec.tokens.floor})`,
+    ],
+    [
+      "Boundary",
+      `${state.boundary}${state.boundary === "None" ? "" : `, ${spec.boundary.advance}, mark ${status?.boundary?.grantedMark ?? "unknown"}`}`,
+    ],
+    ["Waiters", String(state.waiters)],
+    ...(state.suspended ? ([["Suspended", "no new grants"]] satisfies [string, string][]) : []),
+  ];
+};
+
+const conditionRows = (conditions: readonly Condition[], now: WallTime, paint: Paint): string[][] => [
+  ["TYPE", "STATUS", "REASON", "SINCE", "MESSAGE"],
+  ...conditions.map(({ type, status, reason, lastTransitionTime, message }) => [
+    printable(type),
+    status === "True" ? status : paint("red", status),
+    printable(reason),
+    ago(lastTransitionTime, now),
+    printable(message),
+  ]),
+];
+
+const transferRows = (transfers: readonly Transfer[], now: WallTime): string[][] => [
+  ["WHEN", "TOKEN", "FROM", "TO", "REASON"],
+  ...transfers
+    .toReversed()
+    .map(({ time, token, from, fromName, to, toName, reason }) => [
+      ago(time, now),
+      token,
+      printable(fromName ?? from ?? "nobody"),
+      printable(toName ?? to ?? "nobody"),
+      printable(reason),
+    ]),
+];
+
+export const describe = async (text: string, flags: ClusterFlags, deps: CliDeps): Promise<void> => {
+  const { client, namespace, close } = connect(flags, deps);
+  const paint = paintFor(deps.stdout, deps.env);
+  try {
+    const one = await readOne(client, resourceNamed(text, namespace), () => deps.clock.wall());
+    const now = deps.clock.wall();
+    const { conditions = [], transfers = [] } = one.resource.status ?? {};
+    const part = (title: string, rows: string[][]): string =>
+      rows.length < 2 ? "" : `\n${paint("bold", title)}\n${columns(rows, "  ", deps.stdout.columns)}`;
+    deps.stdout.write(
+      `${columns([[explain(one, now)]], "", deps.stdout.columns)}\n` +
+        columns(facts(one, now).map(([name, value]) => [paint("bold", `${name}:`), printable(value)])) +
+        part("Conditions", conditionRows(conditions, now, paint)) +
+        part("Transfers, newest first", transferRows(transfers, now)),
+    );
+  } finally {
+    await close();
+  }
+};

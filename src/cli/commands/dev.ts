@@ -1,0 +1,82 @@
+/** `fenceline dev …` beside one that runs: faults, and writes to the scratch boundary. */
+import { type DevFault, devFaults } from "../../api/dev-faults.ts";
+import { type JsonAnswer, type JsonRequest, makeHttpClient, NoAnswer } from "../../runtime/http/client.ts";
+import { findDev } from "../../runtime/dev-server.ts";
+import type { CliDeps } from "../deps.ts";
+import { CliError } from "../errors.ts";
+import { printable } from "../output/text.ts";
+
+const answerMs = 10_000;
+
+/** Where there is a database, nothing stands in for it. */
+const needScratch = ({ env }: CliDeps): void => {
+  if (findDev(env)?.databaseUrlFile !== undefined)
+    throw new CliError(
+      "usage",
+      "this fenceline dev guards a database: write and read there, with the token in FENCELINE_TOKEN",
+    );
+};
+
+/** Asks the `fenceline dev` that runs here. */
+export const ask = async (
+  { env, clock }: CliDeps,
+  request: Pick<JsonRequest, "method" | "path" | "body" | "headers">,
+): Promise<JsonAnswer> => {
+  const found = findDev(env);
+  if (found === undefined)
+    throw new CliError("unreachable", "no fenceline dev runs here: start it in another terminal");
+  const http = makeHttpClient({ ...found, bearerFile: found.tokenFile, clock });
+  try {
+    return await http.send({ ...request, timeoutMs: answerMs });
+  } catch (error) {
+    if (!(error instanceof NoAnswer)) throw error;
+    throw new CliError(
+      "unreachable",
+      `fenceline dev does not answer: ${error.message}: end it, and start it again`,
+    );
+  } finally {
+    http.close();
+  }
+};
+
+/** What an answer says that is not the expected one. */
+export const detailOf = ({ body, status }: JsonAnswer): string =>
+  printable((body as { detail?: string }).detail ?? `status ${status}`);
+
+export const inject = async (fault: DevFault, holder: string, deps: CliDeps): Promise<void> => {
+  const answer = await ask(deps, { method: "POST", path: `/dev/faults/${fault}`, body: { holder } });
+  if (answer.status !== 200) throw new CliError("failed", detailOf(answer));
+  const { met } = answer.body as { met: { name: string; resource: string }[] };
+  for (const { name, resource } of met)
+    deps.stdout.write(`${printable(name)} (${resource}) ${devFaults[fault].done}\n`);
+};
+
+/** Writes with the token of `fenceline exec`, as a worker would to a database. */
+export const write = async (text: string, deps: CliDeps): Promise<void> => {
+  const { FENCELINE_TOKEN: token, FENCELINE_RESOURCE: resource } = deps.env;
+  if (resource === undefined)
+    throw new CliError("usage", "run it under fenceline exec, which names resource and token");
+  needScratch(deps);
+  const answer = await ask(deps, {
+    method: "POST",
+    path: `/dev/scratch/${resource}`,
+    body: { value: text },
+    headers: token === undefined ? {} : { "fencing-token": token },
+  });
+  const { code } = answer.body as { code?: string };
+  if (answer.status !== 200)
+    throw new CliError(code === "stale_fencing_token" ? "stale" : "failed", `${code}: ${detailOf(answer)}`);
+  deps.stdout.write(`wrote ${JSON.stringify(text)} to ${resource} with token ${token}\n`);
+};
+
+/** Prints what the scratch boundary holds for a resource. */
+export const read = async (text: string, deps: CliDeps): Promise<void> => {
+  if (!/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(text))
+    throw new CliError("usage", `${text} is no resource: write namespace/name, in lower case`);
+  needScratch(deps);
+  const answer = await ask(deps, { method: "GET", path: `/dev/scratch/${text}` });
+  if (answer.status !== 200) throw new CliError("failed", detailOf(answer));
+  const { value } = answer.body as { value: string | null };
+  if (value === null) throw new CliError("failed", `nothing was written to ${text} yet`);
+  deps.stdout.write(`${printable(value)}\n`);
+};

@@ -1,0 +1,111 @@
+/** `fenceline doctor`: whether cluster, installation and resources are as they should be, and what to do where not. */
+import { KubeError } from "../../kube/errors.ts";
+import { namespaceKind } from "../../kube/kinds.ts";
+import type { KubeClient } from "../../kube/types.ts";
+import { type ClusterFlags, connect } from "../cluster.ts";
+import { type DatabaseFlags, withDatabase } from "../database.ts";
+import type { CliDeps } from "../deps.ts";
+import { type CheckReport, diagnose } from "../doctor/checks.ts";
+import { makeCluster } from "../doctor/cluster.ts";
+import { tableLogins } from "../../postgres/statements/logins.ts";
+import { CliError, exitCode } from "../errors.ts";
+import { record } from "./get.ts";
+import { type Paint, paintFor, printable } from "../output/text.ts";
+
+export interface DoctorFlags extends ClusterFlags, DatabaseFlags {
+  pre?: boolean;
+  as?: string;
+  wait?: string;
+  output?: string;
+}
+
+const shown = {
+  ok: { word: "ok", style: "green" },
+  warning: { word: "warning", style: "yellow" },
+  error: { word: "error", style: "red" },
+  unknown: { word: "could not look", style: "yellow" },
+} as const;
+
+const width = Math.max(...Object.values(shown).map(({ word }) => word.length)) + 2;
+
+/** A line for each check, by groups; below it what was found, and what to do. Commands are not wrapped: they are copied. */
+export const reportText = (reports: readonly CheckReport[], paint: Paint): string => {
+  const indent = " ".repeat(width + 2);
+  return [...Map.groupBy(reports, ({ group }) => group)]
+    .map(([group, members]) => {
+      const lines = members.flatMap(({ code, title, result, reason, findings }) => [
+        `  ${paint(shown[result].style, shown[result].word.padEnd(width))}${code}  ${title}`,
+        ...(reason === undefined ? [] : [`${indent}${printable(reason)}`]),
+        ...findings.flatMap(({ message, hint, accepted }) =>
+          accepted
+            ? [`${indent}accepted: ${printable(message)}`]
+            : [`${indent}${printable(message)}`, `${indent}> ${printable(hint)}`],
+        ),
+      ]);
+      return `${paint("bold", group)}\n${lines.join("\n")}\n`;
+    })
+    .join("\n");
+};
+
+const againMs = 2_000;
+
+const secondsOf = (text: string | undefined): number => {
+  if (text === undefined) return 0;
+  if (/^\d{1,6}$/.test(text)) return Number(text);
+  throw new CliError("usage", `--wait ${text}: give seconds`);
+};
+
+const isWell = (reports: readonly CheckReport[]): boolean =>
+  reports.every(({ result }) => result !== "error");
+
+/** One that is misspelt has nothing in it, and so nothing that is wrong. */
+const mustExist = async (client: KubeClient, namespace: string): Promise<void> => {
+  const found = await client.get(namespaceKind, { name: namespace }).catch((error: unknown) => {
+    // Who may not look goes on: the checks say what cannot be seen.
+    if (error instanceof KubeError && error.code === "forbidden") return undefined;
+    throw error;
+  });
+  if (found?.outcome === "absent")
+    throw new CliError("failed", `there is no namespace ${namespace}: correct -n, or leave it out`);
+};
+
+export const doctor = async (flags: DoctorFlags, deps: CliDeps): Promise<number> => {
+  const { output, as: worker, pre = false } = flags;
+  if (output !== undefined && output !== "json") throw new CliError("usage", `-o ${output}: give json`);
+  if (worker !== undefined && !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(worker))
+    throw new CliError("usage", `--as ${worker}: write namespace/serviceaccount`);
+  const { clock, stdout } = deps;
+  const until = clock.mono() + secondsOf(flags.wait) * 1000;
+  const { client, transport, local, close } = connect(flags, deps);
+  if (local && (pre || worker !== undefined)) {
+    await close();
+    throw new CliError(
+      "usage",
+      "--pre and --as ask a cluster, and this is the fenceline dev of this machine: name one by --kubeconfig",
+    );
+  }
+  const logins =
+    flags.databaseUrlFile === undefined
+      ? undefined
+      : () => withDatabase(flags, deps, (database) => database.run(tableLogins));
+  const look = () => {
+    const cluster = makeCluster({ client, transport, namespace: flags.namespace, now: () => clock.wall() });
+    return diagnose(cluster, { version: deps.version, before: pre, worker, logins, local });
+  };
+  try {
+    if (flags.namespace !== undefined && !pre && !local) await mustExist(client, flags.namespace);
+    let reports = await look();
+    while (!isWell(reports) && clock.mono() < until) {
+      await clock.sleep(againMs);
+      reports = await look();
+    }
+    stdout.write(
+      output === "json"
+        ? record({ checks: reports }, output)
+        : reportText(reports, paintFor(stdout, deps.env)),
+    );
+    return isWell(reports) ? 0 : exitCode("failed", false);
+  } finally {
+    await close();
+  }
+};

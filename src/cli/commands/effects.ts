@@ -1,0 +1,300 @@
+/** `fenceline effects`: what was done outside, and what nobody knows. "Was it charged?" */
+import { gatewayService } from "../../api/names.ts";
+import { paths } from "../../api/http.ts";
+import { decide, type EffectState } from "../../core/effect.ts";
+import { type EffectName, type Ledger, listMost, standingOf } from "../../ledger/port.ts";
+import { makePostgresLedger } from "../../ledger/postgres.ts";
+import { type EffectRecord, effectRecord, outcomes } from "../../ledger/record.ts";
+import { shellWord } from "../../postgres/sql.ts";
+import { type JsonAnswer, NoAnswer } from "../../runtime/http/client.ts";
+import { type CoordinatorFlags, reach } from "../coordinator.ts";
+import { type DatabaseFlags, fileText, namedDatabases, withDatabase } from "../database.ts";
+import type { CliDeps } from "../deps.ts";
+import { ask, detailOf } from "./dev.ts";
+import { CliError } from "../errors.ts";
+import { record } from "./get.ts";
+import { useDev } from "../local.ts";
+import { secondsBetween, timeOf } from "../output/show.ts";
+import { columns, paintFor, printable, span } from "../output/text.ts";
+
+export interface EffectFlags extends DatabaseFlags {
+  namespace?: string;
+  all?: boolean;
+  output?: string;
+  outcome?: string;
+  reason?: string;
+}
+
+export interface ProbeFlags extends CoordinatorFlags {
+  /** Holds what the service wants to see in the header Authorization. */
+  authorizationFile?: string;
+}
+
+const meaning: Record<EffectState, string> = {
+  intended: "not sent yet: the next call of the worker sends it",
+  sent: "on its way: its sender waits for an answer",
+  unknown: "nobody knows whether it was done: look on the other side for the key",
+  succeeded: "done",
+  rejected: "refused by the other side: nothing happened there",
+  compensated: "done, and taken back",
+};
+
+const jsonOf = ({ output }: EffectFlags): boolean => {
+  if (output !== undefined && output !== "json")
+    throw new CliError("usage", `-o ${output}: effects are printed as a table, or json`);
+  return output === "json";
+};
+
+/** Where effects are looked up. */
+interface EffectSource {
+  list(resource: string | undefined, all: boolean): Promise<EffectRecord[]>;
+  find(name: EffectName): Promise<EffectRecord | undefined>;
+  /** False where it is not unknown (any more). */
+  decide(name: EffectName, decision: { state: (typeof outcomes)[number]; reason: string }): Promise<boolean>;
+}
+
+const inDatabase = (ledger: Ledger): EffectSource => ({
+  list: async (resource, all) => (await ledger.list({ resource, open: !all })).map(effectRecord),
+  async find(name) {
+    const entry = await ledger.read(name);
+    return entry && effectRecord(entry);
+  },
+  async decide(name, decision) {
+    const entry = await ledger.read(name);
+    const decided = entry && decide(standingOf(entry), { ...decision, by: "" });
+    return entry !== undefined && decided !== undefined && ledger.decide(entry, decision);
+  },
+});
+
+const pathOf = ({ resource, name, id }: EffectName): string => {
+  const [namespace = "", of = ""] = resource.split("/");
+  return `${paths.resource(namespace, of)}/effects/${encodeURIComponent(name)}/${encodeURIComponent(id)}`;
+};
+
+const read = (answer: JsonAnswer): unknown => {
+  if (answer.status === 200) return answer.body;
+  throw new CliError("failed", detailOf(answer));
+};
+
+const codeOf = ({ body }: JsonAnswer): unknown => (body as { code?: unknown } | undefined)?.code;
+
+/** Those that the `fenceline dev` of this machine has in memory. */
+const inDev = (deps: CliDeps): EffectSource => ({
+  async list(resource, all) {
+    const query = new URLSearchParams({
+      ...(resource !== undefined && { resource }),
+      ...(all && { all: "" }),
+    });
+    const answer = await ask(deps, { method: "GET", path: `/dev/effects?${query.toString()}` });
+    return (read(answer) as { items: EffectRecord[] }).items;
+  },
+  async find(name) {
+    const answer = await ask(deps, { method: "GET", path: pathOf(name) });
+    return codeOf(answer) === "unknown_effect" ? undefined : (read(answer) as EffectRecord);
+  },
+  async decide(name, { state: outcome, reason }) {
+    const body = { outcome, reason };
+    const answer = await ask(deps, { method: "POST", path: `${pathOf(name)}/reconcile`, body });
+    return codeOf(answer) !== "effect_ended" && (read(answer) as EffectRecord).state === outcome;
+  },
+});
+
+const withEffects = <T>(
+  flags: EffectFlags,
+  deps: CliDeps,
+  use: (effects: EffectSource) => Promise<T>,
+): Promise<T> => {
+  const dev = useDev(deps, namedDatabases(flags, deps.env), "--database-url-file");
+  if (dev !== undefined && dev.databaseUrlFile === undefined) return use(inDev(deps));
+  const { databaseUrlFile } = dev ?? flags;
+  const named = databaseUrlFile === undefined ? flags : { ...flags, databaseUrlFile };
+  return withDatabase(named, deps, (database) => use(inDatabase(makePostgresLedger(database))));
+};
+
+/** `ns/name`, or a name in the namespace that `-n` names. */
+const resourceOf = (text: string, { namespace }: Pick<EffectFlags, "namespace">): string => {
+  const resource = text.includes("/") || namespace === undefined ? text : `${namespace}/${text}`;
+  if (/^[^/\s]+\/[^/\s]+$/.test(resource)) return resource;
+  throw new CliError("usage", `${printable(text)} is no resource: write namespace/name`);
+};
+
+/** `charge/4711`: an id may have slashes of its own. */
+const named = (text: string, effect: string, flags: Pick<EffectFlags, "namespace">): EffectName => {
+  const resource = resourceOf(text, flags);
+  const at = effect.indexOf("/");
+  if (at < 1 || at === effect.length - 1)
+    throw new CliError("usage", `${effect} is no effect: write its name and id, as charge/4711`);
+  return { resource, name: effect.slice(0, at), id: effect.slice(at + 1) };
+};
+
+/** An effect as a shell takes it: its id may be any text. */
+const wordsOf = ({ resource, name, id }: EffectName): string =>
+  [resource, `${name}/${id}`].map((word) => shellWord(printable(word))).join(" ");
+
+const found = async (effects: EffectSource, name: EffectName): Promise<EffectRecord> => {
+  const one = await effects.find(name);
+  if (one !== undefined) return one;
+  throw new CliError(
+    "failed",
+    `${name.resource} has no effect ${name.name}/${name.id}: nothing was ever sent under this name; see fenceline effects list ${name.resource} --all`,
+  );
+};
+
+/** A sender that waits for its answer says so again and again: that is no news. */
+const age = ({ state, sends, changedSecondsAgo }: EffectRecord, { clock }: CliDeps): string => {
+  const sent = state === "sent" ? timeOf(sends.at(-1)?.at) : undefined;
+  return span(sent === undefined ? changedSecondsAgo : secondsBetween(sent, clock.wall()));
+};
+
+export const list = async (text: string | undefined, flags: EffectFlags, deps: CliDeps): Promise<void> => {
+  const json = jsonOf(flags);
+  const resource = text === undefined ? undefined : resourceOf(text, flags);
+  const { items, others } = await withEffects(flags, deps, async (effects) => {
+    const items = await effects.list(resource, flags.all === true);
+    const isNothing = items.length === 0 && resource !== undefined && !json;
+    const all = isNothing ? await effects.list(undefined, true) : [];
+    return { items, others: new Set(all.map((one) => one.resource)) };
+  });
+  if (json) return void deps.stdout.write(record({ items }, "json"));
+  if (items.length === 0) {
+    const whose = resource === undefined ? "" : ` for ${printable(resource)}`;
+    // A name that is misspelt has no effects, and nothing to worry about.
+    const known = [...others].slice(0, 3).map(printable).join(", ");
+    return void deps.stdout.write(
+      resource !== undefined && known !== "" && !others.has(resource)
+        ? `nothing was ever sent${whose}; there are effects of ${known}\n`
+        : flags.all === true
+          ? `no effect was ever intended${whose || " here"}\n`
+          : `nothing is open${whose}: no effect without a known end (--all lists the others)\n`,
+    );
+  }
+  const paint = paintFor(deps.stdout, deps.env);
+  deps.stdout.write(
+    columns([
+      ["RESOURCE", "EFFECT", "STATE", "SENDS", "TOKEN", "SINCE"],
+      ...items.map((one) => [
+        printable(one.resource),
+        printable(`${one.name}/${one.id}`),
+        one.state === "unknown" ? paint("red", one.state) : one.state,
+        String(one.sends.length),
+        one.sends.at(-1)?.token ?? "-",
+        age(one, deps),
+      ]),
+    ]),
+  );
+  if (items.length === listMost)
+    deps.stdout.write(`only the newest ${listMost} are shown: name a resource\n`);
+  const unknown = items.find(({ state }) => state === "unknown");
+  if (unknown !== undefined) deps.stdout.write(`\nthen: fenceline effects show ${wordsOf(unknown)}\n`);
+};
+
+export const show = async (
+  resource: string,
+  effect: string,
+  flags: EffectFlags,
+  deps: CliDeps,
+): Promise<void> => {
+  const json = jsonOf(flags);
+  const name = named(resource, effect, flags);
+  const one = await withEffects(flags, deps, (effects) => found(effects, name));
+  if (json) return void deps.stdout.write(record(one, "json"));
+  const { state, sends, answer, decision } = one;
+  const paint = paintFor(deps.stdout, deps.env);
+  const facts: [string, string][] = [
+    ["Effect", `${name.resource} ${effect}`],
+    ["State", `${state}: ${meaning[state]}`],
+    ["Since", age(one, deps)],
+    ...(decision === null
+      ? []
+      : ([["Decided", `by ${decision.by}: ${decision.reason}`]] satisfies [string, string][])),
+    ["Answer", one.answerGone ? "not kept any more" : JSON.stringify(answer)],
+  ];
+  deps.stdout.write(columns(facts.map(([title, text]) => [paint("bold", `${title}:`), printable(text)])));
+  if (sends.length > 0)
+    deps.stdout.write(
+      `\n${paint("bold", "Sends")}\n${columns(
+        [
+          ["NUMBER", "AT", "TOKEN", "KEY", "END"],
+          ...sends.map(({ at, token, key, end }, index) => [
+            String(index + 1),
+            at?.replace(/\.\d+/, "") ?? "-",
+            token,
+            printable(key),
+            end ?? (state === "sent" ? "on its way" : "unknown"),
+          ]),
+        ],
+        "  ",
+      )}`,
+    );
+  if (state !== "unknown") return;
+  const decisions = outcomes.map(
+    (outcome) => `fenceline effects reconcile ${wordsOf(name)} --outcome ${outcome} --reason "..."\n`,
+  );
+  deps.stdout.write(
+    `\nwho sent it: fenceline history ${shellWord(printable(name.resource))}\nthen: ${decisions.join("or:   ")}`,
+  );
+};
+
+export const reconcile = async (
+  resource: string,
+  effect: string,
+  flags: EffectFlags,
+  deps: CliDeps,
+): Promise<void> => {
+  const name = named(resource, effect, flags);
+  const state = outcomes.find((one) => one === flags.outcome);
+  if (state === undefined) {
+    const given = flags.outcome === undefined ? "is required" : flags.outcome;
+    throw new CliError("usage", `--outcome ${given}: give ${outcomes.join(", ")}`);
+  }
+  const { reason } = flags;
+  if (reason === undefined || !/^[^\p{C}]{1,128}$/u.test(reason))
+    throw new CliError("usage", "--reason goes on record: give 1 to 128 printable characters");
+  await withEffects(flags, deps, async (effects) => {
+    await found(effects, name);
+    if (await effects.decide(name, { state, reason }))
+      return void deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]}\n`);
+    const now = await found(effects, name);
+    throw new CliError(
+      "failed",
+      `${resource} ${effect} is ${now.state}, not unknown: there is nothing to reconcile`,
+    );
+  });
+};
+
+/** Longer than the gateway is patient with the service. */
+const probeMs = 20_000;
+
+/** The gateway asks the service, as its profile says. */
+export const probe = async (
+  resource: string,
+  effect: string,
+  flags: ProbeFlags,
+  deps: CliDeps,
+): Promise<void> => {
+  const name = named(resource, effect, flags);
+  const { authorizationFile } = flags;
+  const authorization =
+    authorizationFile === undefined ? undefined : fileText("--authorization-file", authorizationFile).trim();
+  const access = await reach(flags, name.resource.split("/")[0] ?? "", deps, {
+    service: gatewayService,
+  });
+  try {
+    const answer = await access.http.send({
+      method: "POST",
+      path: `${pathOf(name)}/probe`,
+      body: { headers: authorization === undefined ? {} : { authorization } },
+      timeoutMs: probeMs,
+    });
+    const { state, said } = read(answer) as EffectRecord & { said: string };
+    deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]} (${printable(said)})\n`);
+  } catch (error) {
+    if (!(error instanceof NoAnswer)) throw error;
+    throw new CliError(
+      "unreachable",
+      `the gateway does not answer: ${error.message}: see that it runs, or name another by --server`,
+    );
+  } finally {
+    await access.close();
+  }
+};

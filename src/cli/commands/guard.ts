@@ -1,0 +1,291 @@
+/** `fenceline guard`: the guard in a PostgreSQL database, for whoever looks after that database. */
+import { parse, resourceText } from "../../api/text.ts";
+import { guardTables, repairAll } from "../../boundary/postgres/install.ts";
+import { type Examination, examine, repairOf } from "../../boundary/postgres/verification.ts";
+import type { Database } from "../../postgres/database.ts";
+import { DatabaseError } from "../../postgres/errors.ts";
+import { AdministratorNeeded, migrate, removeSchema } from "../../postgres/schema.ts";
+import { shellWord } from "../../postgres/sql.ts";
+import type { Bypass } from "../../postgres/statements/bypasses.ts";
+import {
+  tableExists,
+  type TableName,
+  tableText,
+  unguardTable,
+  guardedResources,
+} from "../../postgres/statements/guard.ts";
+import { type DatabaseFlags, withDatabase } from "../database.ts";
+import type { CliDeps } from "../deps.ts";
+import { CliError } from "../errors.ts";
+import { guardSql } from "./guard-sql.ts";
+import { columns, printable } from "../output/text.ts";
+
+/** SQLSTATE where the schema is missing. */
+const undefinedTable = "42P01";
+
+export interface GuardFlags extends DatabaseFlags {
+  table?: string[];
+  resource?: string;
+  mode: string;
+  advance: string;
+  output?: string;
+  all?: boolean;
+}
+
+/** Before anything is changed: a misspelt table leaves nothing behind. */
+const mustExist = async (database: Database, tables: readonly TableName[]): Promise<void> => {
+  for (const table of tables) {
+    const [row] = await database.run(tableExists(table));
+    if (row?.exists !== true)
+      throw new CliError(
+        "failed",
+        `${database.where}: there is no table ${tableText(table)}: create it first, or correct --table [schema.]table`,
+      );
+  }
+};
+
+const say = ({ stdout }: CliDeps, text: string): unknown => stdout.write(`${printable(text)}\n`);
+
+const part = String.raw`"(?:[^"]|"")+"|[^".\s]+`;
+const tablePattern = new RegExp(`^(?:(${part})\\.)?(${part})$`);
+
+/** A name as SQL reads it: A to Z in lower case unless it is quoted. */
+const identifier = (text: string): string =>
+  text.startsWith('"')
+    ? text.slice(1, -1).replaceAll('""', '"')
+    : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+
+const tablesOf = ({ table = [] }: GuardFlags): TableName[] =>
+  table.map((text) => {
+    const [, schema = "public", name] = tablePattern.exec(text) ?? [];
+    if (name === undefined)
+      throw new CliError("usage", `--table ${text}: write table or schema.table, as SQL does`);
+    const read = { schema: identifier(schema), name: identifier(name) };
+    // The server would cut it, and another name would be guarded than was said.
+    if (Object.values(read).some((one) => Buffer.byteLength(one) > 63))
+      throw new CliError("usage", `--table ${text}: PostgreSQL has no names of more than 63 bytes`);
+    return read;
+  });
+
+const resourceOf = ({ resource }: GuardFlags): string => {
+  if (resource === undefined)
+    throw new CliError("usage", "--resource is required: the resource, as namespace/name");
+  if (!/^[^/\s]+\/[^/\s]+$/.test(resource) || resource.length > 317)
+    throw new CliError("usage", `--resource ${resource}: write namespace/name, at most 317 characters`);
+  return resource;
+};
+
+/** Not refused: a token may come from elsewhere. */
+const warnOfName = (resource: string, { stderr }: CliDeps): void => {
+  if (!parse(resourceText, resource).ok)
+    stderr.write(
+      `fenceline: no FencedResource can be called ${printable(resource)}: Kubernetes has no such name, so its controller grants no token for it\n`,
+    );
+};
+
+const choice = <T extends string>(flag: string, text: string, of: readonly T[]): T => {
+  const found = of.find((one) => one.toLowerCase() === text.toLowerCase());
+  if (found === undefined) throw new CliError("usage", `${flag} ${text}: choose ${of.join(" or ")}`);
+  return found;
+};
+
+const workingOf = ({ mode, advance }: GuardFlags) => ({
+  mode: choice("--mode", mode, ["Hold", "Once"]),
+  advance: choice("--advance", advance, ["OnGrant", "OnFirstWrite"]),
+});
+
+/** The SQL of an installation, for people to read and to run by hand. Asks no database. */
+export const plan = (flags: GuardFlags, { stdout }: CliDeps): void => {
+  const tables = tablesOf(flags);
+  const guarded =
+    tables.length === 0 ? undefined : { resource: resourceOf(flags), tables, ...workingOf(flags) };
+  stdout.write(guardSql(guarded));
+};
+
+/** Without tables: the schema, as the store of tokens needs it, and a repair of all that is guarded. */
+export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
+  const tables = tablesOf(flags);
+  const wanted = { ...workingOf(flags), tables };
+  const resource = tables.length === 0 ? undefined : resourceOf(flags);
+  if (resource !== undefined) warnOfName(resource, deps);
+  await withDatabase(flags, deps, async (database) => {
+    await mustExist(database, tables);
+    const applied = await migrate(database).catch((error: unknown) => {
+      if (error instanceof AdministratorNeeded)
+        deps.stdout.write(error.statements.map((statement) => `${statement};\n`).join(""));
+      throw error;
+    });
+    say(
+      deps,
+      `${database.where}: the schema fenceline is ${applied.length === 0 ? "up to date" : `at version ${applied.at(-1)}`}`,
+    );
+    if (resource === undefined) {
+      await repairAll(database, (known) => say(deps, `${known}: its guard is in order`));
+      return;
+    }
+    await guardTables(database, resource, wanted, (table) =>
+      say(deps, `${tableText(table)} refuses every write without the token of ${resource}`),
+    );
+    say(
+      deps,
+      `${resource}: mode ${wanted.mode}, ${wanted.advance}; now: fenceline guard verify --resource ${resource}`,
+    );
+  });
+};
+
+const flag = (name: string, value: string | undefined): string =>
+  value === undefined ? "" : ` ${name} ${shellWord(value)}`;
+
+/** As a shell takes it, for the database that was named. */
+const installCommand = ({ databaseUrlFile, caFile }: GuardFlags, guarded = ""): string =>
+  `fenceline guard install${guarded}${flag("--database-url-file", databaseUrlFile)}${flag("--ca-file", caFile)}`;
+
+type ShownBypass = Pick<Bypass, "door" | "state" | "closeWith">;
+
+const byInstall = ({ closeWith }: ShownBypass): boolean => closeWith === "-- run fenceline guard install";
+
+/** What is open, as SQL that runs as it is printed. */
+const wayBack = (bypasses: readonly ShownBypass[]): string => {
+  const reasons = new Map<string, string[]>();
+  for (const { door, closeWith } of bypasses) {
+    const text = printable(closeWith);
+    const statement = text.startsWith("--") ? text : `${text};`;
+    reasons.set(statement, [...(reasons.get(statement) ?? []), `-- ${printable(door)}\n`]);
+  }
+  return [...reasons].map(([statement, why]) => `${why.join("")}${statement}\n`).join("\n");
+};
+
+/** What `verify` found of one resource. */
+interface Report {
+  resource: string;
+  mode: string;
+  advance: string;
+  /** Each table was seen to refuse what it must. */
+  refuses: boolean;
+  probed: Examination["probed"];
+  doors: ShownBypass[];
+}
+
+const reportOf = (resource: string, { probed, bypasses, mode, advance }: Examination): Report => {
+  const unproven = probed
+    .filter(({ proven }) => !proven)
+    .map((one) => ({
+      door: `${one.relation} accepts what it must refuse, or refuses what it must accept (no token ${one.missing}, old token ${one.stale}, right token ${one.current})`,
+      state: "open" as const,
+      closeWith: repairOf(one, resource, bypasses),
+    }));
+  const refuses = probed.length > 0 && unproven.length === 0;
+  return { resource, mode, advance, refuses, probed, doors: [...unproven, ...bypasses] };
+};
+
+const isFenced = ({ refuses, doors }: Report): boolean =>
+  refuses && !doors.some(({ state }) => state === "open");
+
+const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
+  const { resource, probed, doors } = report;
+  if (probed.length > 0)
+    stdout.write(
+      columns([
+        ["TABLE", "NO TOKEN", "OLD TOKEN", "RIGHT TOKEN"],
+        ...probed.map(({ relation, missing, stale, current }) => [
+          printable(relation),
+          missing,
+          stale,
+          current,
+        ]),
+      ]),
+    );
+  const open = doors.filter(({ state }) => state === "open");
+  const own = open.filter(byInstall);
+  if (own.length > 0)
+    stdout.write(
+      `\nOpen. In a shell this repairs it, as it is printed:\n\n${own.map(({ door }) => `# ${printable(door)}\n`).join("")}${installCommand(flags)}\n`,
+    );
+  if (open.length > own.length)
+    stdout.write(
+      `\nOpen. In psql this closes it, as it is printed:\n\n${wayBack(open.filter((one) => !byInstall(one)))}`,
+    );
+  const warnings = doors.filter(({ state }) => state === "warning");
+  if (warnings.length > 0)
+    stdout.write(
+      `\n${columns([
+        ["WARNING", "WHAT HELPS"],
+        ...warnings.map(({ door, closeWith }) => [door, closeWith.replace(/^-- /, "")].map(printable)),
+      ])}`,
+    );
+  stdout.write(
+    isFenced(report)
+      ? `\n${resource} is fenced: each table was seen to refuse (tried in a transaction that was rolled back)\n`
+      : `\n${resource} is not fenced: a write without the right token can get through\n`,
+  );
+};
+
+/** Of one resource, else of all that are guarded in the database. Exit code: 1 where a write without the right token can get through. */
+export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> => {
+  const named = flags.resource === undefined ? undefined : resourceOf(flags);
+  const tables = tablesOf(flags);
+  if (flags.output !== undefined && flags.output !== "json")
+    throw new CliError("usage", `-o ${flags.output}: verify prints a table, or json`);
+  if (named === undefined && tables.length > 0)
+    throw new CliError("usage", "--resource is required with --table: whose token is wanted there");
+  const reports = await withDatabase(flags, deps, async (database) => {
+    const known = await database.run(guardedResources).catch((error: unknown) => {
+      if (error instanceof DatabaseError && error.sqlstate === undefinedTable) return [];
+      throw error;
+    });
+    const resources = known.map(({ resource }) => resource).filter((one) => one === (named ?? one));
+    const nothing = () => {
+      const which = flags.table?.map((table) => flag("--table", table)).join("") ?? " --table [schema.]table";
+      return new CliError(
+        "failed",
+        `${database.where}: nothing is guarded${named === undefined ? "" : ` for ${named}`}: run ${installCommand(flags, `${flag("--resource", named ?? "ns/name")}${which}`)}`,
+      );
+    };
+    if (resources.length === 0) throw nothing();
+    const found: Report[] = [];
+    for (const resource of resources) {
+      const examined = await examine(database, resource, tables);
+      if (examined === undefined) throw nothing();
+      found.push(reportOf(resource, examined));
+    }
+    return found;
+  });
+  if (flags.output === "json") {
+    const items = reports.map(({ doors, ...report }) => ({
+      ...report,
+      doors: doors.map(({ door, state, closeWith }) => ({ door, state, closeWith })),
+    }));
+    deps.stdout.write(`${JSON.stringify(named === undefined ? { items } : items[0], null, 2)}\n`);
+  } else
+    for (const [index, report] of reports.entries()) {
+      if (index > 0) deps.stdout.write("\n");
+      show(report, flags, deps);
+    }
+  return reports.every(isFenced) ? 0 : 1;
+};
+
+/** The guard of some tables, or with `--all` everything, marks included. */
+export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
+  const tables = tablesOf(flags);
+  if ((flags.all === true) === tables.length > 0)
+    throw new CliError(
+      "usage",
+      "--table or --all is required: the guard of a table, or the whole schema, after which old tokens are believed again",
+    );
+  await withDatabase(flags, deps, async (database) => {
+    if (flags.all === true) {
+      say(
+        deps,
+        (await removeSchema(database))
+          ? `${database.where}: the schema fenceline is gone; nothing is guarded`
+          : `${database.where}: your tables are not guarded any more; the schema fenceline stays, with its marks: only a superuser can remove what a superuser installed`,
+      );
+      return;
+    }
+    await mustExist(database, tables);
+    for (const table of tables) {
+      await database.run(unguardTable(table), { lockMs: 10_000 });
+      say(deps, `${tableText(table)} is not guarded any more; the mark stays`);
+    }
+  });
+};

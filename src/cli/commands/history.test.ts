@@ -1,0 +1,42 @@
+import { expect, test } from "vitest";
+import type { HistoryEntry } from "../../api/history.ts";
+import { historyTable, together } from "./history.ts";
+
+const entry = (holder: string, token: string | null, more: Partial<HistoryEntry> = {}): HistoryEntry => ({
+  holder,
+  name: null,
+  token,
+  from: null,
+  until: null,
+  ended: null,
+  by: null,
+  refused: 0,
+  ...more,
+});
+
+test("says in words why each one ended, and who has it now", () => {
+  const entries = [
+    entry("e", "5"),
+    entry("d", "4", { ended: "Forced", by: "carol: the node\nis gone", refused: 3 }),
+    entry("c", "3", { ended: "Expired", name: "worker\u001b[2J" }),
+    entry("b", "2"),
+    entry("a", null, { ended: "Released", until: "2026-12-01T00:00:00Z" }),
+  ];
+  expect(historyTable(entries, { holder: "e", expired: false }).slice(1)).toEqual([
+    ["e", "5", "-", "-", "0", "holds it now"],
+    ["d", "4", "-", "-", "3", "taken away by carol: the node is gone"],
+    ["worker [2J", "3", "-", "-", "0", "did not renew in time"],
+    ["b", "2", "-", "-", "0", "not seen"],
+    ["a", "-", "-", "2026-12-01T00:00:00Z", "0", "gave it back"],
+  ]);
+  expect(historyTable(entries, { holder: "e", expired: true })[1]?.at(-1)).toBe(
+    "did not renew in time; nobody has followed yet",
+  );
+});
+
+test("the status is newer than the database, except of whose beginning has left it", () => {
+  const older = [entry("a", "1", { ended: "Released" }), entry("b", "2", { from: "t" }), entry("c", "3")];
+  const recent = [entry("b", null, { ended: "Expired" }), entry("c", "3", { refused: 1 }), entry("d", "4")];
+  expect(together(older, recent)).toEqual([recent[2], recent[1], older[1], older[0]]);
+  expect(together([], recent)).toEqual(recent.toReversed());
+});

@@ -1,0 +1,88 @@
+/** `fenceline history`: who held a resource, from when until when, and why it moved. */
+import { type HistoryEntry, historyOf } from "../../api/history.ts";
+import type { StateAnswer } from "../../api/http.ts";
+import { keyOf } from "../../kube/leases.ts";
+import { readHistory } from "../../postgres/statements/history.ts";
+import { type ClusterFlags, connect } from "../cluster.ts";
+import { type DatabaseFlags, urlVariable, withDatabase } from "../database.ts";
+import type { CliDeps } from "../deps.ts";
+import { outputOf, record, resourceNamed } from "./get.ts";
+import { readOne } from "../output/show.ts";
+import { columns, printable } from "../output/text.ts";
+
+export interface HistoryFlags extends ClusterFlags, DatabaseFlags {
+  output?: string;
+}
+
+const ends: Record<string, string> = {
+  Released: "gave it back",
+  Expired: "did not renew in time",
+  Forced: "taken away",
+  Deleted: "its Lease was deleted",
+};
+
+const endText = (
+  { holder, ended, by }: HistoryEntry,
+  now: Pick<StateAnswer, "holder" | "expired">,
+): string => {
+  if (ended !== null) return `${ends[ended] ?? ended}${by === null ? "" : ` by ${by}`}`;
+  if (holder !== now.holder) return "not seen";
+  return now.expired ? "did not renew in time; nobody has followed yet" : "holds it now";
+};
+
+/** So many changes are in the status of a resource. */
+const kept = 20;
+
+const isIn = (list: readonly HistoryEntry[], { holder }: HistoryEntry): boolean =>
+  list.some((one) => one.holder === holder);
+
+/**
+ * Newest first. What the status says (`recent`) is newer than what the database keeps (`older`), except of the one whose
+ * beginning has left the status.
+ */
+export const together = (older: readonly HistoryEntry[], recent: readonly HistoryEntry[]): HistoryEntry[] => {
+  const newer = recent.filter((entry) => entry.token !== null || !isIn(older, entry));
+  return [...older.filter((entry) => !isIn(newer, entry)), ...newer].toReversed();
+};
+
+export const historyTable = (
+  entries: readonly HistoryEntry[],
+  now: Pick<StateAnswer, "holder" | "expired">,
+): string[][] => [
+  ["HOLDER", "TOKEN", "FROM", "UNTIL", "REFUSED OF EARLIER ONES", "WHY IT ENDED"],
+  ...entries.map((entry) => [
+    printable(entry.name ?? entry.holder),
+    entry.token ?? "-",
+    entry.from ?? "-",
+    entry.until ?? "-",
+    String(entry.refused),
+    printable(endText(entry, now)),
+  ]),
+];
+
+export const history = async (text: string, flags: HistoryFlags, deps: CliDeps): Promise<void> => {
+  const output = outputOf(flags.output);
+  const { client, namespace, close } = connect(flags, deps);
+  try {
+    const name = resourceNamed(text, namespace);
+    const { resource, state } = await readOne(client, name, () => deps.clock.wall());
+    const older =
+      flags.databaseUrlFile === undefined && !deps.env[urlVariable]
+        ? []
+        : await withDatabase(flags, deps, (database) => database.run(readHistory(keyOf(name))));
+    const items = together(
+      older.map(({ entry }) => entry),
+      historyOf(resource.status),
+    );
+    if (output === "json" || output === "yaml")
+      return void deps.stdout.write(record({ resource: keyOf(name), items }, output));
+    if (items.length === 0) return void deps.stdout.write(`${keyOf(name)}: no holder is on record\n`);
+    deps.stdout.write(columns(historyTable(items, state), "", deps.stdout.columns));
+    if (older.length === 0 && items.length >= kept)
+      deps.stderr.write(
+        `fenceline: the last ${items.length}; an installation with a database keeps more: --database-url-file, or ${urlVariable}\n`,
+      );
+  } finally {
+    await close();
+  }
+};

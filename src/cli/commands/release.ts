@@ -1,0 +1,33 @@
+/** `fenceline release --force`: an operator takes a resource away. */
+import { checkedReason, type CoordinatorFlags, reach, valueOf } from "../coordinator.ts";
+import type { CliDeps } from "../deps.ts";
+import { CliError } from "../errors.ts";
+import { resourceNamed } from "./get.ts";
+import { printable } from "../output/text.ts";
+
+export interface ReleaseFlags extends CoordinatorFlags {
+  force?: boolean;
+  reason?: string;
+}
+
+const answerMs = 15_000;
+
+export const release = async (text: string, flags: ReleaseFlags, deps: CliDeps): Promise<void> => {
+  const { namespace, name } = resourceNamed(text, flags.namespace ?? "");
+  if (flags.force !== true)
+    throw new CliError("usage", "--force is required: this revokes the resource from its current holder");
+  const reason = checkedReason(flags.reason);
+  const resource = `${namespace}/${name}`;
+  const access = await reach(flags, namespace, deps, { decides: true });
+  try {
+    const reply = await access.client.force(resource, reason, answerMs);
+    const { released, holderName, token } = valueOf(reply, resource, `fenceline get ${resource}`);
+    deps.stdout.write(
+      released
+        ? `${resource}: taken away from ${printable(holderName ?? "its holder")}${token === undefined ? "" : ` (token ${token})`}\n`
+        : `${resource}: nobody held it\n`,
+    );
+  } finally {
+    await access.close();
+  }
+};

@@ -1,0 +1,49 @@
+/** `fenceline runbook`: what an alert, a condition or an event is about, whom it hurts and what to do. */
+import { readFileSync } from "node:fs";
+import { checkList } from "../../api/checks.ts";
+import { alertList } from "../../manifests/alerts.ts";
+import { CliError } from "../errors.ts";
+import { columns } from "../output/text.ts";
+
+/** The build puts the texts in here: see rolldown.config.ts. */
+const readPage = (name: string): string =>
+  readFileSync(new URL(`../../../docs/runbook/${name}.md`, import.meta.url), "utf8");
+
+/** Links are of use to whoever has the repository: as paths in it. */
+const pageOf = (alert: string): string => readPage(alert).replaceAll("](../", "](docs/");
+
+const index = (width: number | undefined): string =>
+  columns(
+    [
+      ["CODE", "ALERT", "WELL WHEN"],
+      ...checkList.map(([code, { title }]) => [
+        code,
+        alertList
+          .filter(([, { checks }]) => checks.includes(code))
+          .map(([name]) => name)
+          .join(", "),
+        title,
+      ]),
+    ],
+    "",
+    width,
+  );
+
+/** `word`: an alert, or a code of `fenceline doctor`; without one, the list of both. */
+export const runbook = (word: string | undefined, width: number | undefined): string => {
+  if (word === undefined) return index(width);
+  const check = checkList.find(([code]) => code === word.toUpperCase());
+  const alerts = alertList.filter(
+    ([name, { checks }]) => name === word || checks.some((code) => code === check?.[0]),
+  );
+  if (check === undefined && alerts.length === 0)
+    throw new CliError("usage", `there is no page ${word}: fenceline runbook lists all that there are`);
+  return [
+    ...(check === undefined
+      ? []
+      : [
+          `${check[0]} is well when ${check[1].title}.\nfenceline doctor looks at it, and prints what to do where it is not so.\n`,
+        ]),
+    ...alerts.map(([name]) => pageOf(name)),
+  ].join("\n");
+};

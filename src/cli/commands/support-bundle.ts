@@ -1,0 +1,247 @@
+/**
+ * `fenceline support-bundle`: what a bug report needs, as one YAML text that a person reads before sending it.
+ *
+ * What is there to hold secrets is not read: Secrets, environment, arguments, labels and annotations of others, templates
+ * of Jobs. Whatever people and programs wrote is cleaned as log lines are.
+ */
+import { parse, stringify } from "yaml";
+import { z } from "zod";
+import { objectMetaSchema } from "../../api/k8s.ts";
+import { group, leaderLease, resourceLabel } from "../../api/names.ts";
+import { KubeError } from "../../kube/errors.ts";
+import { answerError, pathOf } from "../../kube/http.ts";
+import {
+  configMapKind,
+  fencedResourceKind,
+  fencedSequenceKind,
+  fencedTaskKind,
+  kindOf,
+  leaseKind,
+} from "../../kube/kinds.ts";
+import type { KubeObject, ObjectMeta } from "../../kube/types.ts";
+import { cleanDeep } from "../../runtime/redact.ts";
+import { type ClusterFlags, connect } from "../cluster.ts";
+import type { CliDeps } from "../deps.ts";
+import { diagnose } from "../doctor/checks.ts";
+import { type Cluster, configName, makeCluster } from "../doctor/cluster.ts";
+import { readPages } from "../output/show.ts";
+import { printable } from "../output/text.ts";
+
+/** Of each container, from its end. */
+const logLines = 5_000;
+const logBytes = 2_000_000;
+
+const leftOut = [
+  "Secrets; environment and arguments of containers",
+  "labels and annotations that are not Fenceline's",
+  "templates of the Jobs of FencedTasks, and what their checkpoints say",
+  "whatever looks like a password, a token or a key: [redacted]",
+  `log lines before the last ${logLines} of a container`,
+];
+
+const containerSchema = z.object({
+  name: z.string(),
+  image: z.string().optional(),
+  imageID: z.string().optional(),
+  ready: z.boolean().optional(),
+  restartCount: z.int().default(0),
+  state: z.unknown(),
+  lastState: z.unknown(),
+});
+
+const podKind = kindOf(
+  "v1",
+  "Pod",
+  "pods",
+  z.object({
+    metadata: objectMetaSchema,
+    spec: z.object({ nodeName: z.string().optional() }),
+    status: z
+      .object({
+        phase: z.string().optional(),
+        conditions: z.array(z.unknown()).default([]),
+        containerStatuses: z.array(containerSchema).default([]),
+      })
+      .prefault({}),
+  }),
+);
+type Pod = ReturnType<(typeof podKind)["parse"]>;
+
+const eventKind = kindOf(
+  "events.k8s.io/v1",
+  "Event",
+  "events",
+  z.object({
+    metadata: objectMetaSchema,
+    eventTime: z.string().nullish(),
+    deprecatedLastTimestamp: z.string().nullish(),
+    type: z.string().optional(),
+    reason: z.string().optional(),
+    note: z.string().optional(),
+    regarding: z
+      .object({ kind: z.string().optional(), namespace: z.string().optional(), name: z.string().optional() })
+      .optional(),
+    series: z.object({ count: z.int(), lastObservedTime: z.string() }).nullish(),
+  }),
+);
+
+const ofOurs = (texts: Record<string, string> = {}): Record<string, string> =>
+  Object.fromEntries(Object.entries(texts).filter(([name]) => name.startsWith(`${group}/`)));
+
+const shownMeta = ({ labels, annotations, ownerReferences: _ownerReferences, ...metadata }: ObjectMeta) => ({
+  ...metadata,
+  labels: ofOurs(labels),
+  annotations: ofOurs(annotations),
+});
+const shown = <T extends KubeObject>(objects: readonly T[]) =>
+  objects.map((object) => ({ ...object, metadata: shownMeta(object.metadata) }));
+
+/** A line of our log is JSON, and its fields are cleaned by their names. */
+const cleanLine = (line: string): string => {
+  try {
+    return JSON.stringify(cleanDeep(JSON.parse(line)));
+  } catch {
+    return String(cleanDeep(line));
+  }
+};
+
+/** What is looked at, each by itself: what cannot be read leaves the others as they are. */
+const collect = async (
+  cluster: Cluster,
+  { transport, local }: ReturnType<typeof connect>,
+  version: string,
+) => {
+  const { client, namespace } = cluster;
+  const notRead: string[] = [];
+  const attempt = async <T>(what: string, read: () => Promise<T>): Promise<T | undefined> => {
+    try {
+      return await read();
+    } catch (failure) {
+      if (!(failure instanceof KubeError)) throw failure;
+      notRead.push(`${what}: ${failure.message}`);
+      return undefined;
+    }
+  };
+
+  const text = async (resource: string, path: string): Promise<string> => {
+    const request = { method: "GET", path, verb: "get", resource } as const;
+    const answer = await transport.request(request);
+    if (answer.status !== 200) throw answerError(request, answer, transport);
+    // As a whole first: a key has many lines.
+    return String(cleanDeep(answer.body.trimEnd())).split("\n").map(cleanLine).map(printable).join("\n");
+  };
+
+  const programOf = async ({ metadata, spec, status }: Pod) => {
+    const { name } = metadata;
+    const at = (...rest: string[]) => pathOf(podKind, metadata.namespace, name, ...rest);
+    const log = (container: string, previous: boolean) => () =>
+      text(
+        "pods/log",
+        `${at("log")}?container=${container}&previous=${previous}&tailLines=${logLines}&limitBytes=${logBytes}`,
+      );
+    const logs = status.containerStatuses.flatMap(({ name: container, restartCount }) =>
+      [...(restartCount > 0 ? [true] : []), false].map(
+        async (previous) =>
+          [
+            previous ? `${container}, before its restart` : container,
+            await attempt(`log of ${name}`, log(container, previous)),
+          ] as const,
+      ),
+    );
+    return {
+      name,
+      created: metadata.creationTimestamp,
+      ...spec,
+      ...status,
+      metrics: await attempt(`metrics of ${name}`, () =>
+        text("pods/proxy", `${pathOf(podKind, metadata.namespace, `${name}:9464`)}/proxy/metrics`),
+      ),
+      logs: Object.fromEntries(await Promise.all(logs)),
+    };
+  };
+
+  const programs = async () => {
+    const { namespace: system } = await cluster.installation();
+    const pods = await readPages(client, podKind, { namespace: system });
+    const ours = pods.filter(({ metadata }) =>
+      metadata.labels?.["app.kubernetes.io/name"]?.startsWith("fenceline"),
+    );
+    return Promise.all(ours.map(programOf));
+  };
+
+  const configuration = async () => {
+    const { namespace: system } = await cluster.installation();
+    const found = await client.get(configMapKind, { namespace: system, name: configName });
+    return found.outcome === "found" ? parse(found.object.data?.["config.yaml"] ?? "") : null;
+  };
+
+  const leases = async () => {
+    const { namespace: system } = await cluster.installation();
+    const leader = await client.get(leaseKind, { namespace: system, name: leaderLease });
+    const others = await readPages(client, leaseKind, { namespace, labelSelector: resourceLabel });
+    return shown([...(leader.outcome === "found" ? [leader.object] : []), ...others]);
+  };
+
+  const events = async () => {
+    const { namespace: system } = await cluster.installation();
+    const found = [
+      ...(await readPages(client, eventKind, { namespace, fieldSelector: "reportingController=fenceline" })),
+      ...(await readPages(client, eventKind, { namespace: system })),
+    ];
+    return [...new Map(found.map((event) => [event.metadata.uid, event])).values()]
+      .map(({ eventTime, deprecatedLastTimestamp, series, type, reason, note, regarding }) => ({
+        time: series?.lastObservedTime ?? eventTime ?? deprecatedLastTimestamp,
+        count: series?.count ?? 1,
+        type,
+        reason,
+        about: [regarding?.kind, regarding?.namespace, regarding?.name].join(" "),
+        note,
+      }))
+      .toSorted((a, b) => ((a.time ?? "") < (b.time ?? "") ? -1 : 1));
+  };
+
+  const tasks = async () =>
+    shown(await readPages(client, fencedTaskKind, { namespace })).map(({ spec, status, ...task }) => {
+      const { jobTemplate: _jobTemplate, ...rest } = spec;
+      const checkpoint = status?.checkpoint && { ...status.checkpoint, value: "[left out]" };
+      return { ...task, spec: rest, status: status && { ...status, checkpoint } };
+    });
+
+  const doctor = () => diagnose(cluster, { version, before: false, worker: undefined, local });
+  const sections = {
+    doctor: await attempt("doctor", doctor),
+    configuration: await attempt("configuration", configuration),
+    resources: await attempt("FencedResources", async () =>
+      shown(await readPages(client, fencedResourceKind, { namespace })),
+    ),
+    tasks: await attempt("FencedTasks", tasks),
+    sequences: await attempt("FencedSequences", async () =>
+      shown(await readPages(client, fencedSequenceKind, { namespace: undefined })),
+    ),
+    leases: await attempt("Leases", leases),
+    events: await attempt("events", events),
+    pods: await attempt("pods of Fenceline", programs),
+  };
+  return { notRead, ...sections };
+};
+
+export const supportBundle = async (flags: ClusterFlags, deps: CliDeps): Promise<void> => {
+  const { clock, stdout, stderr, version } = deps;
+  const connection = connect(flags, deps);
+  const { client, transport, close } = connection;
+  const cluster = makeCluster({ client, transport, namespace: flags.namespace, now: () => clock.wall() });
+  try {
+    const versions = { fenceline: version, apiServer: (await cluster.version()).version };
+    const found = await collect(cluster, connection, version);
+    const text = stringify(cleanDeep({ versions, leftOut, ...found }), {
+      lineWidth: 0,
+      aliasDuplicateObjects: false,
+    });
+    stdout.write(
+      `# For a bug report on Fenceline. Read it before you send it, and delete what others should not see.\n${text}`,
+    );
+    for (const line of found.notRead) stderr.write(`fenceline: not in it: ${printable(line)}\n`);
+  } finally {
+    await close();
+  }
+};

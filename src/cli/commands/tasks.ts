@@ -1,0 +1,251 @@
+/** `fenceline tasks`: where a task stands, what each attempt at it came to, and what an operator decides. */
+import type { FencedTask, FencedTaskStatus } from "../../api/fenced-task.ts";
+import type { TaskState } from "../../core/task.ts";
+import { messageOf } from "../../core/message.ts";
+import type { WallTime } from "../../core/time.ts";
+import type { DecisionBody } from "../../holder/task-client.ts";
+import { fencedTaskKind } from "../../kube/kinds.ts";
+import { keyOf, type ResourceName } from "../../kube/leases.ts";
+import type { KubeClient } from "../../kube/types.ts";
+import { type ClusterFlags, connect } from "../cluster.ts";
+import { checkedReason, type CoordinatorFlags, reach, valueOf } from "../coordinator.ts";
+import type { CliDeps } from "../deps.ts";
+import { CliError } from "../errors.ts";
+import { outputOf, record, resourceNamed } from "./get.ts";
+import { ago, holderText, leaseText, readOne, readPages } from "../output/show.ts";
+import { columns, type Paint, paintFor, printable } from "../output/text.ts";
+
+export interface TaskFlags extends ClusterFlags {
+  output?: string;
+}
+
+export interface DecisionFlags extends CoordinatorFlags {
+  reason?: string;
+  outcome?: string;
+  fromStart?: boolean;
+}
+
+const meaning: Record<TaskState, string> = {
+  Pending: "the next attempt does not hold the resource yet",
+  Leased: "an attempt holds the resource, its work has not started yet",
+  Running: "an attempt works",
+  Succeeded: "the work is done",
+  Failed: "no further attempt is made",
+  NeedsReconciliation: "nobody knows what became of some of the work: somebody must look",
+};
+
+/** Of a task that nobody has touched yet. */
+const untouched: FencedTaskStatus = {
+  state: "Pending",
+  reason: "Created",
+  generation: "0",
+  begunAfter: "0",
+  failures: 0,
+  attemptsStarted: 0,
+  refusals: 0,
+  attempts: [],
+};
+
+const recordOf = ({ metadata, spec, status = untouched }: FencedTask) => ({
+  task: keyOf(metadata),
+  resource: keyOf({ namespace: metadata.namespace, name: spec.resource }),
+  ...status,
+});
+
+const colours: Partial<Record<TaskState, "red" | "green">> = {
+  Succeeded: "green",
+  Failed: "red",
+  NeedsReconciliation: "red",
+};
+const shownState = (state: TaskState, paint: Paint): string => {
+  const colour = colours[state];
+  return colour === undefined ? state : paint(colour, state);
+};
+
+type Attempt = FencedTaskStatus["attempts"][number];
+
+/** An attempt without a Job is known by whoever made it. */
+const who = ({ attemptId, ownerName }: Attempt): string => printable(ownerName ?? attemptId);
+
+export const list = async (flags: TaskFlags, deps: CliDeps): Promise<void> => {
+  const output = outputOf(flags.output);
+  const { client, namespace, listed, close } = connect(flags, deps);
+  try {
+    const tasks = (await readPages(client, fencedTaskKind, { namespace: listed })).toSorted((a, b) =>
+      keyOf(a.metadata) < keyOf(b.metadata) ? -1 : 1,
+    );
+    if (output === "json" || output === "yaml")
+      return void deps.stdout.write(record({ items: tasks.map(recordOf) }, output));
+    if (tasks.length === 0) {
+      const where = listed === undefined ? "in any namespace" : `in namespace ${namespace}`;
+      return void deps.stderr.write(`No FencedTasks ${where}.\n`);
+    }
+    const paint = paintFor(deps.stdout, deps.env);
+    const isWide = output === "wide";
+    deps.stdout.write(
+      columns([
+        [
+          "TASK",
+          "STATE",
+          "REASON",
+          "ATTEMPTS",
+          "WHO",
+          "CHECKPOINT",
+          ...(isWide ? ["RESOURCE", "TOKEN"] : []),
+        ],
+        ...tasks.map(recordOf).map((task) => {
+          const last = task.attempts.at(-1);
+          return [
+            task.task,
+            shownState(task.state, paint),
+            printable(task.reason),
+            String(task.attemptsStarted),
+            last === undefined ? "" : who(last),
+            task.checkpoint?.sequence ?? "",
+            ...(isWide ? [task.resource, task.generation] : []),
+          ];
+        }),
+      ]),
+    );
+  } finally {
+    await close();
+  }
+};
+
+/** Whoever made it without a Job gave it no name but its UUID. */
+const jobOf = ({ attemptId, ownerId }: Attempt): string =>
+  ownerId?.endsWith(`/${attemptId}`) === true ? "" : printable(attemptId);
+
+/** Columns without a text are left out. */
+const attemptRows = (attempts: readonly Attempt[], now: WallTime): string[][] => {
+  const rows = attempts
+    .toReversed()
+    .map((attempt) => [
+      who(attempt),
+      attempt.token ?? "",
+      ago(attempt.start, now),
+      ago(attempt.end, now),
+      attempt.outcome === undefined ? "" : printable(`${attempt.outcome} (${attempt.reason ?? ""})`),
+      attempt.openEffects === 0 ? "" : String(attempt.openEffects),
+      attempt.refusals === 0 ? "" : String(attempt.refusals),
+      jobOf(attempt),
+    ]);
+  return [
+    ["WHO", "TOKEN", "BEGAN", "ENDED", "OUTCOME", "UNKNOWN EFFECTS", "REFUSED LATER", "JOB"],
+    ...rows,
+  ].map((row) => row.filter((_, at) => rows.some((one) => one[at] !== "")));
+};
+
+/** What to type next, where a person has to decide: each line is one command, to be copied. */
+const nextCommands = ({ task, resource, state, reason }: ReturnType<typeof recordOf>): string => {
+  const retry = `fenceline tasks retry ${task} --reason "..."\n`;
+  if (state === "Failed") return `\nthen: ${retry}`;
+  if (state !== "NeedsReconciliation") return "";
+  // An attempt that begins before these are decided brings the task back to where it is.
+  const look = reason === "EffectUnknown" ? `then: fenceline effects list ${resource}\n` : "";
+  const end = (outcome: string) => `fenceline tasks reconcile ${task} --outcome ${outcome} --reason "..."\n`;
+  return `\n${look}then: ${end("Succeeded")}or:   ${end("Failed")}or:   ${retry}`;
+};
+
+/** Who holds the resource of the task now, and until when: the status is not written with each renewal. */
+const heldNow = async (client: KubeClient, resource: ResourceName, now: () => WallTime): Promise<string> => {
+  try {
+    const one = await readOne(client, resource, now);
+    return `${holderText(one.state) || "nobody"}: ${leaseText(one, now())}`;
+  } catch (error) {
+    return `cannot be read: ${messageOf(error)}`;
+  }
+};
+
+export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promise<void> => {
+  const output = outputOf(flags.output);
+  const { client, namespace, local, close } = connect(flags, deps);
+  try {
+    const ref = resourceNamed(text, namespace);
+    const found = await client.get(fencedTaskKind, ref);
+    if (found.outcome === "absent")
+      throw new CliError(
+        "failed",
+        `there is no FencedTask ${keyOf(ref)}: tasks list -A lists all that there are`,
+      );
+    const task = recordOf(found.object);
+    if (output === "json" || output === "yaml") return void deps.stdout.write(record(task, output));
+    const now = deps.clock.wall();
+    const paint = paintFor(deps.stdout, deps.env);
+    const { checkpoint, decision } = task;
+    const isSuspended = task.state === "Pending" && found.object.spec.suspend;
+    const means = isSuspended ? "no attempt begins until spec.suspend is false" : meaning[task.state];
+    const facts: [string, string][] = [
+      ["Task", task.task],
+      ["Resource", task.resource],
+      ["State", `${shownState(task.state, paint)} (${printable(task.reason)}): ${means}`],
+      [
+        "Checkpoint",
+        checkpoint === undefined ? "none" : `${checkpoint.sequence}: ${shortened(checkpoint.value)}`,
+      ],
+    ];
+    if (task.state === "Leased" || task.state === "Running") {
+      const resource = { namespace: ref.namespace, name: found.object.spec.resource };
+      facts.push(["Held by", printable(await heldNow(client, resource, () => deps.clock.wall()))]);
+    }
+    if (decision !== undefined)
+      facts.push([
+        "Decided",
+        printable(`${decision.action} by ${decision.by}, ${ago(decision.time, now)}: ${decision.reason}`),
+      ]);
+    const next = nextCommands(task);
+    const way = next === "" || local ? "" : "with --service-account NAME, an account that may decide\n";
+    deps.stdout.write(
+      columns(facts.map(([title, value]) => [paint("bold", `${title}:`), value])) +
+        (task.attempts.length === 0
+          ? ""
+          : `\n${paint("bold", "Attempts, newest first")}\n${columns(attemptRows(task.attempts, now), "  ")}`) +
+        next +
+        way,
+    );
+  } finally {
+    await close();
+  }
+};
+
+const shortened = (value: string): string => {
+  const line = printable(value);
+  return line.length <= 80 ? line : `${line.slice(0, 79)}…`;
+};
+
+const answerMs = 15_000;
+
+const decide = async (
+  text: string,
+  flags: DecisionFlags,
+  deps: CliDeps,
+  choice: (reason: string) => DecisionBody,
+): Promise<void> => {
+  const ref = resourceNamed(text, flags.namespace ?? "");
+  const task = keyOf(ref);
+  const decision = choice(checkedReason(flags.reason));
+  const access = await reach(flags, ref.namespace, deps, { decides: true });
+  try {
+    const reply = await access.tasks.decide(task, decision, answerMs);
+    const { state, checkpoint } = valueOf(reply, task, `fenceline tasks show ${task}`);
+    const from = checkpoint === undefined ? "from the start" : `from checkpoint ${checkpoint.sequence}`;
+    deps.stdout.write(`${task} is ${printable(state)}${state === "Pending" ? `: it goes on ${from}` : ""}\n`);
+  } finally {
+    await access.close();
+  }
+};
+
+export const retry = (text: string, flags: DecisionFlags, deps: CliDeps): Promise<void> =>
+  decide(text, flags, deps, (reason) => ({ action: "retry", reason, fromStart: flags.fromStart === true }));
+
+export const cancel = (text: string, flags: DecisionFlags, deps: CliDeps): Promise<void> =>
+  decide(text, flags, deps, (reason) => ({ action: "cancel", reason }));
+
+export const reconcile = (text: string, flags: DecisionFlags, deps: CliDeps): Promise<void> => {
+  const outcome = (["Succeeded", "Failed"] as const).find((one) => one === flags.outcome);
+  if (outcome === undefined) {
+    const given = flags.outcome === undefined ? "is required" : flags.outcome;
+    throw new CliError("usage", `--outcome ${given}: give Succeeded or Failed`);
+  }
+  return decide(text, flags, deps, (reason) => ({ action: "reconcile", reason, outcome }));
+};

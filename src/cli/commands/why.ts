@@ -1,0 +1,113 @@
+/**
+ * `fenceline why`: who has a resource, and what has to happen before the next one is granted it.
+ *
+ * | resource | the next one is granted it |
+ * | --- | --- |
+ * | not ready, suspended | after what its condition asks for |
+ * | held | when the holder gives it back, or stops renewing and the lease runs out |
+ * | held, and the lease ran out | at once, after `lockDelaySeconds` |
+ * | free, taken away by force or its Lease deleted | one duration and `lockDelaySeconds` later |
+ * | free | at once |
+ *
+ * Behind a `Fenced` boundary there is no delay. Times are those of the Lease: they are for people, a coordinator counts by
+ * its own clock.
+ */
+import { splitCode } from "../../api/checks.ts";
+import { validCredit } from "../../core/lease.ts";
+import type { WallTime } from "../../core/time.ts";
+import { readLease } from "../../kube/leases.ts";
+import { type ClusterFlags, connect } from "../cluster.ts";
+import type { CliDeps } from "../deps.ts";
+import { resourceNamed } from "./get.ts";
+import { readOne, type ResourceView, secondsBetween, timeOf } from "../output/show.ts";
+import { columns, printable, span } from "../output/text.ts";
+
+const moment = (text: string): string => text.replace(/\.\d+(?=Z$)/, "");
+
+const whoHas = ({ state }: ResourceView, now: WallTime): string => {
+  const { resource, holder, holderLabel, holderPod, highestToken, expired } = state;
+  const since = timeOf(state.acquired);
+  const end = timeOf(state.leaseExpiry);
+  if (holder === null)
+    return highestToken === "0"
+      ? `Nobody has ${resource}, and nobody ever had.`
+      : `Nobody has ${resource}; the last token was ${highestToken}.`;
+  const from =
+    since === undefined
+      ? ""
+      : `, since ${moment(state.acquired ?? "")} (${span(secondsBetween(since, now))} ago)`;
+  const name = holderLabel ?? holderPod ?? holder;
+  if (!expired) return `${name} has ${resource} under token ${highestToken}${from}.`;
+  const ran = end === undefined || end > now ? "" : ` ${span(secondsBetween(end, now))} ago`;
+  return `${name} had ${resource} under token ${highestToken}${from}; its lease ran out${ran}, and nobody has taken it yet.`;
+};
+
+/** By name, as far as replicas name them: each the first of its own. Who is refused asks again and is not counted. */
+const whoWaits = (one: ResourceView): string | undefined => {
+  const { resource, state } = one;
+  const { waiters } = state;
+  if (waiters === 0) return obstacle(one) === undefined ? "Nobody waits for it." : undefined;
+  const names = Object.values(resource.status?.waitersByReplica ?? {}).flatMap((each) => each.names ?? []);
+  if (names.length === 0) return waiters === 1 ? "One waits for it." : `${waiters} wait for it.`;
+  const others = waiters - names.length;
+  const all = others > 0 ? [...names, `${others} more`] : names;
+  return `${new Intl.ListFormat("en").format(all)} ${all.length === 1 ? "waits" : "wait"} for it.`;
+};
+
+/** What keeps everybody new from it, with its remedy; undefined where nothing does. */
+const obstacle = ({ resource, state }: ResourceView): string | undefined => {
+  const ready = resource.status?.conditions?.find(({ type }) => type === "Ready");
+  if (ready === undefined)
+    return "the controller has not looked at it yet; if that lasts, run fenceline doctor";
+  const { code, message } = splitCode(ready.message);
+  if (ready.status !== "True") return `${message} (${[state.condition, code].filter(Boolean).join(", ")})`;
+  return state.suspended ? "it is suspended: set spec.suspend to false" : undefined;
+};
+
+/** Seconds until it may be taken, by the times in the Lease; 0: now. */
+const secondsLeft = ({ resource, lease, state }: ResourceView, now: WallTime): number => {
+  const { durationSeconds, lockDelaySeconds } = resource.spec.lease;
+  const isFenced = state.guarantee === "Fenced";
+  const delay = isFenced ? 0 : lockDelaySeconds;
+  const left = (from: string | null | undefined, seconds: number): number => {
+    const time = timeOf(from);
+    return time === undefined ? 0 : Math.max(0, Math.ceil(seconds - secondsBetween(time, now)));
+  };
+  if (state.holder !== null) return left(state.leaseExpiry, delay);
+  const view = lease === undefined ? undefined : readLease(lease, resource.metadata).view;
+  const isClean =
+    isFenced ||
+    state.highestToken === "0" ||
+    (view !== undefined && !view.unclean && validCredit(view) !== undefined);
+  return isClean
+    ? 0
+    : left(lease?.spec.renewTime ?? lease?.metadata.creationTimestamp, durationSeconds + delay);
+};
+
+const whatNext = (one: ResourceView, now: WallTime): string => {
+  const { state } = one;
+  const wrong = obstacle(one);
+  if (wrong !== undefined) return `Nobody new is granted it: ${wrong}.`;
+  const seconds = secondsLeft(one, now);
+  const soon = seconds === 0 ? "at once" : `in ${span(seconds)}`;
+  if (state.holder !== null && !state.expired)
+    return `The next one is granted it when the holder gives it back; if the holder stops renewing, ${soon}.`;
+  return seconds === 0
+    ? "Whoever asks next is granted it at once."
+    : `The next one is granted it ${soon}: work of the last holder may still run.`;
+};
+
+/** The paragraph, made of what `get` reads. */
+export const explain = (one: ResourceView, now: WallTime): string =>
+  printable([whoHas(one, now), whoWaits(one), whatNext(one, now)].filter(Boolean).join(" "));
+
+export const why = async (text: string, flags: ClusterFlags, deps: CliDeps): Promise<void> => {
+  const { client, namespace, close } = connect(flags, deps);
+  const now = () => deps.clock.wall();
+  try {
+    const one = await readOne(client, resourceNamed(text, namespace), now);
+    deps.stdout.write(columns([[explain(one, now())]], "", deps.stdout.columns));
+  } finally {
+    await close();
+  }
+};

@@ -1,0 +1,286 @@
+/** Step 3 of a run: the boundary is brought where its plan wants it, one step after the other. */
+import type { BoundaryAccess, BoundaryTrouble, ReadyBoundary } from "../../boundary/access.ts";
+import { type Advance, type Boundary, unissued } from "../../boundary/port.ts";
+import { type HolderId, validCredit } from "../../core/lease.ts";
+import type { ResourceSpec } from "../../core/resource.ts";
+import { elapsed } from "../../core/time.ts";
+import { higher, noToken, type Token } from "../../core/token.ts";
+import { type FencedLease, keyOf } from "../../kube/leases.ts";
+import type { SequenceStore } from "../../token-store/port.ts";
+import type { TokenBlock } from "../../token-store/block.ts";
+import {
+  freshMarkTarget,
+  type MarkTarget,
+  markTarget,
+  nobody,
+  planBoundary,
+  rebindLease,
+} from "./boundary-plan.ts";
+import type { Findings } from "./conditions.ts";
+import { type BoundarySeen, mismatch } from "./boundary-read.ts";
+import type { ReconcileContext } from "./context.ts";
+import type { PendingEvent } from "./events.ts";
+import { observeLease } from "./lease.ts";
+import type { SequenceResult } from "./sequence-apply.ts";
+
+/** How often it is begun anew because the Lease moved meanwhile. */
+const rounds = 4;
+
+const reserveAbove = async (
+  store: SequenceStore,
+  resource: ResourceSpec,
+  mark: Token,
+  signal: AbortSignal,
+): Promise<TokenBlock> => {
+  const reserved = await store.reserve(keyOf(resource), resource.reserve, mark, signal);
+  if (reserved.outcome !== "reserved") throw new Error(`tokens for ${keyOf(resource)}: ${reserved.outcome}`);
+  return reserved;
+};
+
+const troubleOf = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble => {
+  switch (advance.outcome) {
+    case "closed":
+      return { reason: "BoundaryClosed", message: "the boundary lost its past and is about to be re-opened" };
+    case "issuer_mismatch":
+      return mismatch(advance.issuer);
+    case "unknown":
+      return {
+        reason: "BoundaryUnreachable",
+        message: `the boundary does not answer: ${advance.message}: start it, or correct the Secret that leads there`,
+      };
+    case "refused":
+      return {
+        reason: "BoundaryUnreachable",
+        message: `the mark of the boundary keeps moving, it stands at ${advance.mark}`,
+      };
+  }
+};
+
+/**
+ * Raises the mark to a target; before the first grant there is nothing to raise. If nobody holds the Lease now, a mark
+ * that stands at this token for its last holder will do: it refuses every older token as well.
+ */
+const raiseMark = async (
+  boundary: Boundary,
+  { token, holder }: MarkTarget,
+  signal: AbortSignal,
+): Promise<Advance> => {
+  if (token === noToken) return { outcome: "ok" };
+  const advanced = await boundary.advance(token, holder, signal);
+  return advanced.outcome === "refused" && advanced.mark === token && holder === nobody
+    ? { outcome: "ok" }
+    : advanced;
+};
+
+interface Applied {
+  lease: FencedLease;
+  mark: Token;
+  trouble?: BoundaryTrouble | undefined;
+}
+
+/** Binds the Lease to a boundary, or to none, for which it was not guarded yet. Throws where only another try can decide. */
+const bind = async (
+  { deps: { leases, clock }, resource, signal }: ReconcileContext,
+  access: Exclude<BoundaryAccess, { kind: "unready" }>,
+  store: SequenceStore,
+  seen: FencedLease,
+  mark: Token,
+): Promise<Applied> => {
+  let above = mark;
+  /** The boundary knows the Lease's token under another attempt: the holder needs one of its own. */
+  let taken = false;
+  let trouble: Applied["trouble"];
+  for (let round = 0; round < rounds; round += 1) {
+    // The target is guarded: only now is it read which version of the Lease its mark is raised to. [R]
+    const read = access.kind === "none" && round === 0 ? seen : await leases.get(resource, signal);
+    if (read === undefined) throw new Error(`the Lease of ${keyOf(resource)} is gone`);
+    let fresh: { token: Token; ceiling: Token } | undefined;
+    if (access.kind === "ready") {
+      let target = taken ? undefined : markTarget(read.view, above);
+      if (target === undefined) {
+        const block = await reserveAbove(store, resource, above, signal);
+        target = freshMarkTarget(read.view, block);
+        fresh = { token: target.token, ceiling: block.ceiling };
+      }
+      const advanced = await raiseMark(access.boundary, target, signal);
+      if (advanced.outcome === "refused") {
+        above = higher(above, advanced.mark);
+        taken = true;
+      }
+      if (advanced.outcome !== "ok") {
+        trouble = troubleOf(advanced);
+        if (advanced.outcome === "refused") continue;
+        return { lease: read, trouble, mark: above };
+      }
+      above = higher(above, target.token);
+    }
+    const change = rebindLease(read.view, access.hash, fresh, clock.wall());
+    const written = await leases.write(resource, read, change, signal);
+    if (written.outcome === "ok") return { lease: written.object, mark: above };
+    if (written.outcome === "refused" || written.outcome === "unavailable")
+      throw new Error(`bind the Lease of ${keyOf(resource)} to its boundary: ${written.message}`);
+  }
+  if (trouble === undefined) throw new Error(`the Lease of ${keyOf(resource)} keeps moving`);
+  return { lease: seen, trouble, mark: above };
+};
+
+/** It did answer: it is closed, whatever keeps it so. */
+const unopened = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble =>
+  advance.outcome === "unknown"
+    ? {
+        reason: "BoundaryClosed",
+        message: `the boundary lost its past, and cannot be opened: ${advance.message}`,
+      }
+    : troubleOf(advance);
+
+/** Opens a closed boundary at the Lease, read after its closing id was seen. [R] Throws where only another try can decide. */
+const reopen = async (
+  { deps: { leases, clock }, resource, signal }: ReconcileContext,
+  { boundary }: ReadyBoundary,
+  store: SequenceStore,
+  closing: string,
+  mark: Token,
+): Promise<Applied> => {
+  let lease = await leases.get(resource, signal);
+  if (lease === undefined) throw new Error(`the Lease of ${keyOf(resource)} is gone`);
+  if (validCredit(lease.view) === undefined) {
+    const block = await reserveAbove(store, resource, mark, signal);
+    const { token } = freshMarkTarget(lease.view, block);
+    const change = rebindLease(
+      lease.view,
+      lease.view.boundary,
+      { token, ceiling: block.ceiling },
+      clock.wall(),
+    );
+    const written = await leases.write(resource, lease, change, signal);
+    if (written.outcome !== "ok")
+      throw new Error(`fresh credit for the Lease of ${keyOf(resource)}: ${written.outcome}`);
+    lease = written.object;
+  }
+  const token = validCredit(lease.view)?.token ?? noToken;
+  const holder: HolderId | undefined = lease.view.holder;
+  const opened = await boundary.reopen(token, holder, closing, signal);
+  return opened.outcome === "ok"
+    ? { lease, mark: higher(mark, token) }
+    : { lease, mark, trouble: unopened(opened) };
+};
+
+export interface BoundaryResult {
+  findings: Findings["boundary"];
+  lease: FencedLease | undefined;
+  mark: Token | undefined;
+  events: readonly PendingEvent[];
+}
+
+/** At most: reopen, bind, advance. */
+const steps = 4;
+
+const applyPlan = async (
+  context: ReconcileContext,
+  { access, check }: BoundarySeen,
+  sequence: SequenceResult,
+): Promise<BoundaryResult> => {
+  const { deps, resource, memory, signal } = context;
+  const store = deps.storeOf(resource);
+  const events: PendingEvent[] = [];
+  let { lease } = sequence;
+  let seen = check;
+  const isInOrder = sequence.trouble === undefined;
+  const unchangedMs =
+    memory.unchangedSince === undefined ? 0 : elapsed(memory.unchangedSince.since, deps.clock.mono());
+  const markNow = () => (seen?.kind === "marks" ? seen.granted : memory.checked?.mark);
+  const ended = (findings: Findings["boundary"], mark = markNow()): BoundaryResult => ({
+    findings,
+    lease,
+    mark,
+    events,
+  });
+  /** Keeps the result of a step for the next one. */
+  const keep = (applied: Pick<Applied, "lease" | "mark">): void => {
+    ({ lease } = applied);
+    if (seen?.kind === "marks") seen = { ...seen, granted: applied.mark, closing: undefined };
+  };
+  for (let step = 0; step < steps; step += 1) {
+    const next = planBoundary({
+      access,
+      check: seen,
+      lease: isInOrder ? lease?.view : undefined,
+      boundTo: lease?.view.boundary,
+      unchangedMs,
+    });
+    if (next.kind === "none") return { ...ended("none"), mark: undefined };
+    if (next.kind === "guarded")
+      return ended(check === undefined ? (memory.checked?.findings ?? "guarded") : "guarded");
+    if (next.kind === "stuck") {
+      const { reason, message } = next;
+      const stuck = ended({ reason, message });
+      return access.kind === "unready" ? { ...stuck, mark: undefined } : stuck;
+    }
+    if (lease === undefined || store === undefined || access.kind === "unready") break;
+    const mark = seen?.kind === "marks" ? seen.granted : noToken;
+    if (next.kind === "bind") {
+      const bound = await bind(context, access, store, lease, mark);
+      keep(bound);
+      if (bound.trouble !== undefined) return ended(bound.trouble);
+      if (access.kind === "ready")
+        events.push({
+          reason: "BoundaryAdvanced",
+          note: `the boundary of ${keyOf(resource)} is guarded: ${bound.mark === noToken ? "no token was granted yet" : `tokens older than ${bound.mark} are refused`}`,
+        });
+      continue;
+    }
+    if (access.kind === "none") break;
+    if (next.kind === "reopen") {
+      const wasInUse = next.closing !== unissued;
+      if (wasInUse)
+        events.push({
+          reason: "BoundaryClosed",
+          note: "the boundary was restarted, restored or failed over: it refuses everything until its mark is checked",
+        });
+      const opened = await reopen(context, access, store, next.closing, mark);
+      keep(opened);
+      if (opened.trouble !== undefined) return ended(opened.trouble);
+      if (wasInUse)
+        events.push({
+          reason: "BoundaryReopened",
+          note: `the boundary is open again, at token ${opened.mark}`,
+        });
+      continue;
+    }
+    deps.metrics.boundaryMarkRegressionsTotal.inc();
+    const advanced = await raiseMark(access.boundary, next.to, signal);
+    if (advanced.outcome !== "ok") return ended(troubleOf(advanced));
+    events.push({
+      reason: "BoundaryAdvanced",
+      note: `the boundary had fallen back to token ${mark} and was raised to ${next.to.token} again`,
+    });
+    keep({ lease, mark: next.to.token });
+  }
+  throw new Error(`the boundary of ${keyOf(resource)} keeps changing`);
+};
+
+const refusedEvent = (stale: bigint, mark: Token | undefined): PendingEvent => ({
+  reason: "StaleWriteRejected",
+  note: `the boundary refused ${stale} ${stale === 1n ? "write" : "writes"} with an old token; it accepts ${mark === undefined ? "the present holder's token" : `token ${mark}`} alone`,
+});
+
+export const reconcileBoundary = async (
+  context: ReconcileContext,
+  seen: BoundarySeen,
+  sequence: SequenceResult,
+): Promise<BoundaryResult> => {
+  const { deps, object, memory } = context;
+  const result = await applyPlan(context, seen, sequence);
+  const { findings, lease, mark } = result;
+  if (seen.check !== undefined) memory.checked = { findings, mark, at: deps.clock.mono() };
+  if (lease !== undefined) observeLease(context, lease);
+  const events = [...result.events];
+  const before = object.status?.conditions?.find(({ type }) => type === "BoundaryGuarded")?.reason;
+  if (typeof findings !== "string" && findings.reason === "BoundaryUnreachable" && findings.reason !== before)
+    events.push({
+      reason: findings.reason,
+      note: `${findings.message}; nothing is granted until it answers`,
+    });
+  if (seen.refusedStale > 0n) events.push(refusedEvent(seen.refusedStale, mark));
+  return { ...result, events };
+};

@@ -1,0 +1,134 @@
+import { describe, expect, test } from "vitest";
+import type { LeaseView } from "../../core/lease.ts";
+import { wallTime } from "../../core/time.ts";
+import { noToken, type Token } from "../../core/token.ts";
+import type { BoundaryAccess } from "../../boundary/access.ts";
+import {
+  type BoundaryCheck,
+  type BoundaryInput,
+  freshMarkTarget,
+  isBehind,
+  markTarget,
+  planBoundary,
+  rebindLease,
+} from "./boundary-plan.ts";
+
+const t = (value: number): Token => BigInt(value) as Token;
+const a = "user:a/1";
+
+const lease = (more: Partial<LeaseView> = {}): LeaseView => ({
+  uid: "lease",
+  resourceVersion: "1",
+  ours: true,
+  terminating: false,
+  format: 1,
+  holder: a,
+  durationSeconds: 15,
+  renewTime: wallTime(0n),
+  transitions: 4,
+  credit: { uid: "lease", token: t(41), ceiling: t(64) },
+  ended: [{ holder: "user:b/2", reason: "released" }],
+  unclean: true,
+  boundary: "old",
+  note: undefined,
+  forced: undefined,
+  ...more,
+});
+const copied = lease({ uid: "another" });
+
+describe("what is to be done to a boundary", () => {
+  const ready: BoundaryAccess = { kind: "ready", hash: "new", onGrant: true, boundary: {} as never };
+  const none: BoundaryAccess = { kind: "none", hash: undefined };
+  const marks = (granted: number, closing?: string): BoundaryCheck => ({
+    kind: "marks",
+    granted: t(granted),
+    refused: { stale: 0n, missing: 0n },
+    closing,
+  });
+  const view = lease({ boundary: "new" });
+  const guarded = { access: ready, check: marks(41), lease: view, boundTo: "new", unchangedMs: 60_000 };
+  const rows: [string, Partial<BoundaryInput>, object][] = [
+    ["guarded", {}, { kind: "guarded" }],
+    ["not looked at this time", { check: undefined, boundTo: "old" }, { kind: "guarded" }],
+    [
+      "out of reach",
+      { access: { kind: "unready", reason: "SecretMissing", message: "m" } },
+      { kind: "stuck", reason: "SecretMissing", message: "m" },
+    ],
+    [
+      "not installed",
+      { check: { kind: "trouble", reason: "BoundaryNotInstalled", message: "m" } },
+      { kind: "stuck", reason: "BoundaryNotInstalled", message: "m" },
+    ],
+    ["none, and the Lease was bound to one", { access: none }, { kind: "bind" }],
+    ["none, and the sequence is in trouble", { access: none, lease: undefined }, { kind: "none" }],
+    ["none", { access: none, boundTo: undefined }, { kind: "none" }],
+    ["the sequence is in trouble, the Lease is bound", { lease: undefined }, { kind: "guarded" }],
+    [
+      "the sequence is in trouble, the Lease is not bound",
+      { lease: undefined, boundTo: "old" },
+      { kind: "stuck", reason: "BoundaryNotInstalled" },
+    ],
+    ["closed", { check: marks(41, "id") }, { kind: "reopen", closing: "id" }],
+    [
+      "closed, before the Lease is bound to it",
+      { check: marks(0, "id"), boundTo: "old" },
+      { kind: "reopen" },
+    ],
+    ["another one than before", { boundTo: "old" }, { kind: "bind" }],
+    ["behind the Lease", { check: marks(40) }, { kind: "advance", to: { token: 41n, holder: a } }],
+    ["behind a Lease that moves", { check: marks(40), unchangedMs: 14_999 }, { kind: "guarded" }],
+    [
+      "behind, where it learns of a token by its first write",
+      { access: { ...ready, onGrant: false }, check: marks(40) },
+      { kind: "guarded" },
+    ],
+  ];
+  test.each(rows)("%s", (_, seen, plan) => {
+    expect(planBoundary({ ...guarded, ...seen })).toMatchObject(plan);
+  });
+});
+
+describe("what a boundary is asked to advance to", () => {
+  test.each([
+    ["held, mark below", lease(), 40, { token: 41n, holder: a }],
+    ["held, mark at its own token", lease(), 41, { token: 41n, holder: a }],
+    ["held, mark above: fresh credit", lease(), 42, undefined],
+    ["free", lease({ holder: undefined }), 40, { token: 41n, holder: "nobody/0" }],
+    ["void credit: fresh credit", copied, 0, undefined],
+  ])("%s", (_, view, mark, told) => {
+    expect(markTarget(view, t(mark))).toEqual(told);
+  });
+
+  const block = { base: t(64), ceiling: t(128) };
+  test("under a fresh block a holder gets a token of its own, and nobody gets none", () => {
+    expect(freshMarkTarget(lease(), block)).toEqual({ token: 65n, holder: a });
+    expect(freshMarkTarget(lease({ holder: undefined }), block)).toEqual({ token: 64n, holder: "nobody/0" });
+  });
+});
+
+describe("a Lease bound to a boundary", () => {
+  test("keeps holder, credit, ended and loss, and is written anew", () => {
+    const change = rebindLease(lease(), "new", undefined, wallTime(5n));
+    expect(change).toMatchObject({
+      holder: a,
+      boundary: "new",
+      credit: { uid: "lease", token: 41n, ceiling: 64n },
+      transitions: 4,
+      unclean: true,
+      ended: [{ holder: "user:b/2", reason: "released" }],
+      renewTime: 5n,
+    });
+  });
+  test("takes fresh credit under its own uid", () => {
+    const fresh = { token: t(65), ceiling: t(128) };
+    expect(rebindLease(copied, "new", fresh, wallTime(5n)).credit).toEqual({ uid: "another", ...fresh });
+  });
+});
+
+test("a mark is behind when it is lower and the Lease stood still for longer than an advance takes", () => {
+  expect(isBehind(lease(), t(40), 15_000)).toBe(true);
+  expect(isBehind(lease(), t(40), 14_999)).toBe(false);
+  expect(isBehind(lease(), t(41), 15_000)).toBe(false);
+  expect(isBehind(copied, noToken, 15_000)).toBe(false);
+});

@@ -1,0 +1,124 @@
+/** Step 3 of a run, first half: the boundary as it is, before anything is done about it. */
+import { sequenceName } from "../../api/names.ts";
+import type { BoundaryAccess, BoundaryTrouble, ReadyBoundary } from "../../boundary/access.ts";
+import type { Refusals } from "../../boundary/port.ts";
+import { elapsed } from "../../core/time.ts";
+import type { Token } from "../../core/token.ts";
+import { type FencedLease, keyOf } from "../../kube/leases.ts";
+import type { BoundaryCheck } from "./boundary-plan.ts";
+import { checkMs, type ReconcileContext } from "./context.ts";
+
+export const mismatch = (issuer: string): BoundaryTrouble => ({
+  reason: "IssuerMismatch",
+  message: `the boundary belongs to the cluster ${issuer}: take it over, or name another one`,
+});
+
+const notInstalled = (message: string): BoundaryCheck => ({
+  kind: "trouble",
+  reason: "BoundaryNotInstalled",
+  message,
+});
+
+/** Looks at the boundary, and installs the guard where it is missing and that is ours to do. */
+const check = async ({ boundary }: ReadyBoundary, signal: AbortSignal): Promise<BoundaryCheck> => {
+  let marks = await boundary.marks(signal);
+  if (marks.outcome === "missing" && boundary.install !== undefined) {
+    const installed = await boundary.install(signal);
+    if (installed.outcome === "failed")
+      return notInstalled(`the guard cannot be installed: ${installed.message}`);
+    marks = await boundary.marks(signal);
+  }
+  switch (marks.outcome) {
+    case "ok":
+      return { kind: "marks", granted: marks.granted, refused: marks.refused, closing: marks.closing };
+    case "missing":
+      return notInstalled(
+        "the boundary does not know this resource: run fenceline guard install, or set manage: true",
+      );
+    case "issuer_mismatch":
+      return { kind: "trouble", ...mismatch(marks.issuer) };
+    case "forbidden":
+      return {
+        kind: "trouble",
+        reason: "LoginForbidden",
+        message: `the controller's login may not look after the boundary. Give it its role: ${marks.command}`,
+      };
+    case "unknown":
+      return {
+        kind: "trouble",
+        reason: "BoundaryUnreachable",
+        message: `the boundary does not answer: ${marks.message}: start it, or correct the Secret that leads there`,
+      };
+  }
+};
+
+const guardOf = async (
+  { deps, object, resource, memory, signal }: ReconcileContext,
+  leaseUid: string,
+): Promise<BoundaryAccess> => {
+  const of = `${object.metadata.generation}/${leaseUid}`;
+  const at = deps.clock.mono();
+  if (memory.access?.of === of && elapsed(memory.access.at, at) < checkMs) return memory.access.found;
+  const access = await deps.boundaries.find(resource, leaseUid, { fresh: true, signal });
+  memory.access = { of, found: access, at };
+  return access;
+};
+
+/** Whether to check the boundary now: every {@link checkMs}, after a change, and while it is not in order. */
+const isDue = (
+  { deps, memory, resource }: ReconcileContext,
+  access: ReadyBoundary,
+  lease: FencedLease | undefined,
+): boolean => {
+  const { checked } = memory;
+  const sequence = deps.caches.sequences.get({ name: sequenceName(keyOf(resource)) });
+  return (
+    checked === undefined ||
+    memory.boundaryChanged ||
+    checked.findings !== "guarded" ||
+    elapsed(checked.at, deps.clock.mono()) >= checkMs ||
+    lease?.view.boundary !== access.hash ||
+    (resource.store === "Status" && sequence?.status === undefined)
+  );
+};
+
+/** Writes refused since the last check; 0 where a counter went back, as after a restore of the database. */
+const countRefusals = ({ deps, memory, resource }: ReconcileContext, now: Refusals): bigint => {
+  const before = memory.refused;
+  memory.refused = now;
+  if (before === undefined || now.stale < before.stale || now.missing < before.missing) return 0n;
+  // The gateway counts its own.
+  if (resource.boundary.type === "Gateway") return now.stale - before.stale;
+  const of = { boundary: "PostgreSQL" } as const;
+  deps.metrics.staleRejectionsTotal.inc(of, Number(now.stale - before.stale));
+  deps.metrics.missingTokenRejectionsTotal.inc(of, Number(now.missing - before.missing));
+  return now.stale - before.stale;
+};
+
+/** The boundary before anything is done about it. */
+export interface BoundarySeen {
+  access: BoundaryAccess;
+  /** Undefined where it was not looked at this time. */
+  check: BoundaryCheck | undefined;
+  /** Of a boundary that learns of each token before it is answered, read now. */
+  mark: Token | undefined;
+  /** Writes with an old token that it refused since the last look. */
+  refusedStale: bigint;
+}
+
+export const readBoundary = async (
+  context: ReconcileContext,
+  lease: FencedLease | undefined,
+): Promise<BoundarySeen> => {
+  const { memory, signal } = context;
+  const access = await guardOf(context, lease?.view.uid ?? "");
+  if (access.kind !== "ready" || !isDue(context, access, lease))
+    return { access, check: undefined, mark: undefined, refusedStale: 0n };
+  // Cleared before the check: a change during it causes another one.
+  memory.boundaryChanged = false;
+  const seen = await check(access, signal);
+  if (seen.kind === "trouble") return { access, check: seen, mark: undefined, refusedStale: 0n };
+  const refusedStale = countRefusals(context, seen.refused);
+  memory.observations.refusedStale += Number(refusedStale);
+  return { access, check: seen, mark: access.onGrant ? seen.granted : undefined, refusedStale };
+};

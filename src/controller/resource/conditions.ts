@@ -1,0 +1,137 @@
+/** What the status says of a resource, in words that say what to do. Pure: findings in, conditions out. */
+import type { BoundaryTrouble } from "../../boundary/access.ts";
+import { codeOfCondition, withCode } from "../../api/checks.ts";
+import type { Condition } from "../../api/crd.ts";
+import {
+  type ConditionReason,
+  type ConditionType,
+  conditionTypes,
+  reconciliationCondition,
+  guaranteeMeaning,
+} from "../../api/names.ts";
+import type { Guarantee } from "../../core/resource.ts";
+
+/** Why one condition does not hold, or undefined where it does. */
+export interface Trouble<T extends ConditionType = ConditionType> {
+  reason: ConditionReason<T>;
+  message: string;
+}
+
+export interface Findings {
+  /** Why the spec cannot work; admission refuses such specs, older objects may have one. */
+  invalid: string | undefined;
+  suspended: boolean;
+  lease: Trouble<"LeaseBound"> | undefined;
+  tokens: Trouble<"TokensConsistent"> | undefined;
+  /** `none`: the resource has no boundary. The reason is the boundary's own. */
+  boundary: "guarded" | "none" | BoundaryTrouble;
+  /** Which way around a guard that is in place is open, or why it could not be tried. */
+  open: string | undefined;
+  /** How many effects outside have an unknown outcome. */
+  unknownEffects: number;
+}
+
+interface ConditionState {
+  status: Condition["status"];
+  reason: string;
+  message: string;
+}
+
+const holds = (reason: string, message: string): ConditionState => ({ status: "True", reason, message });
+/** `type`: the condition that is the cause. */
+const fails = (
+  type: ConditionType,
+  { reason, message }: { reason: string; message: string },
+): ConditionState => ({
+  status: "False",
+  reason,
+  message: withCode(codeOfCondition(type), message),
+});
+
+const conditionStates = (found: Findings, guarantee: Guarantee): Record<ConditionType, ConditionState> => ({
+  Ready: ready(found, guarantee),
+  LeaseBound:
+    found.lease === undefined
+      ? holds("Bound", "the Lease is there, and Fenceline's own")
+      : fails("LeaseBound", found.lease),
+  BoundaryGuarded: boundary(found),
+  TokensConsistent:
+    found.tokens === undefined
+      ? holds("Consistent", "every token granted from now on is higher than all before it")
+      : fails("TokensConsistent", found.tokens),
+});
+
+const not = (
+  reason: ConditionReason<"Ready">,
+  message: string,
+  cause: ConditionType = "Ready",
+): ConditionState => fails(cause, { reason, message });
+
+const ready = (
+  { invalid, suspended, lease, tokens, boundary }: Findings,
+  guarantee: Guarantee,
+): ConditionState => {
+  if (invalid !== undefined) return not("InvalidSpec", invalid);
+  if (lease !== undefined) return not("LeaseNotBound", lease.message, "LeaseBound");
+  if (tokens !== undefined) return not("TokensNotConsistent", tokens.message, "TokensConsistent");
+  if (typeof boundary !== "string") return not("BoundaryNotGuarded", boundary.message, "BoundaryGuarded");
+  if (suspended)
+    return not(
+      "Suspended",
+      "it is suspended: nobody new is granted it, a holder keeps it; set spec.suspend to false to go on",
+    );
+  return holds("Ready", `tokens are granted; ${guarantee}: ${guaranteeMeaning[guarantee]}`);
+};
+
+const boundary = ({ boundary, open }: Findings): ConditionState => {
+  if (boundary === "guarded" && open !== undefined)
+    return fails("BoundaryGuarded", {
+      reason: "BoundaryOpen",
+      message: `a stale write may get through: ${open}`,
+    });
+  if (boundary === "guarded") return holds("Guarded", "the boundary is guarded and knows the Lease's token");
+  if (boundary === "none")
+    return {
+      status: "False",
+      reason: "NoBoundary",
+      message:
+        "nothing compares tokens: the lease reduces overlap, does not exclude it; where a stale write would do harm, name its place in spec.boundary",
+    };
+  return fails("BoundaryGuarded", boundary);
+};
+
+const reconciliation = ({ unknownEffects }: Findings): Record<string, ConditionState> =>
+  unknownEffects === 0
+    ? {}
+    : {
+        [reconciliationCondition.type]: holds(
+          reconciliationCondition.reason,
+          withCode(
+            codeOfCondition(reconciliationCondition.type),
+            `${unknownEffects === 1 ? "1 effect was sent, and nobody knows whether it was" : `${unknownEffects} effects were sent, and nobody knows whether they were`} done: see fenceline effects list`,
+          ),
+        ),
+      };
+
+/** The conditions as of now; a status that stays keeps its time. Conditions of others are left alone. */
+export const conditionsOf = (
+  before: readonly Condition[],
+  found: Findings,
+  guarantee: Guarantee,
+  observedGeneration: number | undefined,
+  time: string,
+): Condition[] => {
+  const now = { ...conditionStates(found, guarantee), ...reconciliation(found) };
+  const own = Object.entries(now).map(([type, state]): Condition => {
+    const last = before.find((condition) => condition.type === type);
+    return {
+      type,
+      ...state,
+      ...(observedGeneration === undefined ? {} : { observedGeneration }),
+      lastTransitionTime: last?.status === state.status ? last.lastTransitionTime : time,
+    };
+  });
+  const ours: readonly string[] = [...conditionTypes, reconciliationCondition.type];
+  const others = before.filter(({ type }) => !ours.includes(type));
+  return [...own, ...others];
+};

@@ -1,0 +1,28 @@
+import type { BoundarySeen } from "./boundary-read.ts";
+import type { ReconcileContext } from "./context.ts";
+
+/** How many effects outside have an unknown outcome: counted whenever the boundary is checked, else the last count. */
+export const countUnknownEffects = async (
+  { deps, memory, signal }: ReconcileContext,
+  { access, check }: BoundarySeen,
+): Promise<number> => {
+  const now =
+    access.kind === "ready" && check?.kind === "marks"
+      ? (await access.boundary.openEffects?.({ signal }))?.unknown
+      : access.kind === "none"
+        ? 0
+        : undefined;
+  if (now === undefined) return memory.unknownEffects;
+  deps.metrics.reconciliationPending.inc(now - memory.unknownEffects);
+  // Of the first the condition tells, which goes on standing.
+  if (memory.unknownEffects > 0 && now > memory.unknownEffects)
+    memory.pendingEvents = [
+      ...memory.pendingEvents,
+      {
+        reason: "EffectUnknown",
+        note: `of ${now} effects nobody knows by now what became: see fenceline effects list`,
+      },
+    ];
+  memory.unknownEffects = now;
+  return now;
+};

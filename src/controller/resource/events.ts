@@ -1,0 +1,138 @@
+/**
+ * Events on the resource: what happened to whom, with which token and why. Each note is whole by
+ * itself, for whoever reads the events alone.
+ */
+import { splitCode } from "../../api/checks.ts";
+import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
+import { type EventReason, reconciliationCondition, guaranteeMeaning } from "../../api/names.ts";
+import { nameOf, type Names, showsExpired } from "./status-mirror.ts";
+import type { OwnershipChange } from "./transfers.ts";
+
+/** One event, before it is known whether it may be recorded. */
+export interface PendingEvent {
+  reason: EventReason;
+  note: string;
+}
+
+export interface EventInput {
+  before: FencedResourceStatus | undefined;
+  names: Names;
+  after: FencedResourceStatus;
+  changes: readonly OwnershipChange[];
+  /** Who took the resource away by force from whom, and why. */
+  forcedBy: Names;
+  /** Seconds for which a renewal holds, by the Lease. */
+  durationSeconds: number;
+}
+
+/** People's name of an attempt that is named by its identity, where it is known. */
+const naming =
+  ({ names }: EventInput) =>
+  (identity: string): string =>
+    names.get(identity) ?? identity;
+
+const withToken = (name: string, token: bigint | string | undefined): string =>
+  token === undefined ? name : `${name} (token ${token})`;
+
+type EndedChange = Extract<OwnershipChange, { kind: "ended" }>;
+
+const endEvents = (
+  { holder, reason, token }: EndedChange,
+  name: string,
+  { before, forcedBy, durationSeconds }: EventInput,
+): PendingEvent[] => {
+  const who = withToken(name, token);
+  switch (reason) {
+    case "Released":
+      return [{ reason: "LeaseReleased", note: `${who} gave the resource back` }];
+    case "Expired":
+      // Recorded once: by whoever saw it first, the clock or the next holder.
+      return showsExpired(before?.holder) ? [] : [expired(who, durationSeconds)];
+    case "Forced": {
+      const by = forcedBy.get(holder);
+      const taken = `taken away from ${who}${by === undefined ? "" : ` by ${by}`}`;
+      return [{ reason: "LeaseForced", note: `${taken}; its work may still run` }];
+    }
+    case "Deleted":
+      return [
+        {
+          reason: "LeaseForced",
+          note: `the Lease was deleted while ${who} held it: the resource is lost to it, its work may still run`,
+        },
+      ];
+  }
+};
+
+const expired = (who: string, durationSeconds: number): PendingEvent => ({
+  reason: "LeaseExpired",
+  note: `the lease of ${who} ran out: not renewed for ${durationSeconds} s; whoever asks next is granted a higher token`,
+});
+
+const because: Record<EndedChange["reason"], string> = {
+  Released: "gave it back",
+  Expired: "did not renew in time",
+  Forced: "had it taken away",
+  Deleted: "lost its Lease",
+};
+
+const ownerEvents = (input: EventInput): PendingEvent[] => {
+  const name = naming(input);
+  const { before, changes, after } = input;
+  const open = before?.transfers?.at(-1);
+  let last: { who: string; why: string } | undefined =
+    open?.to === undefined && open?.from !== undefined
+      ? { who: withToken(name(open.from), open.token), why: reasonText(open.reason) }
+      : undefined;
+  const events: PendingEvent[] = [];
+  for (const change of changes) {
+    const who = withToken(name(change.holder), change.token);
+    if (change.kind === "ended") {
+      events.push(...endEvents(change, name(change.holder), input));
+      last = { who, why: because[change.reason] };
+      continue;
+    }
+    const means = after.guarantee ?? "Advisory";
+    events.push({
+      reason: "TokenGranted",
+      note: `token ${change.token} granted to ${name(change.holder)} (${means}: ${guaranteeMeaning[means]})`,
+    });
+    if (last !== undefined)
+      events.push({ reason: "OwnershipTransferred", note: `from ${last.who}, which ${last.why}, to ${who}` });
+    last = undefined;
+  }
+  return events;
+};
+
+const isEnd = (reason: string): reason is EndedChange["reason"] => reason in because;
+const reasonText = (reason: string): string => (isEnd(reason) ? because[reason] : "held it before");
+
+/** The events that a change of the status stands for, in the order in which they happened. */
+export const eventsFor = (input: EventInput): PendingEvent[] => {
+  const { before, after, durationSeconds } = input;
+  const events: PendingEvent[] = [];
+  if (before?.guarantee !== after.guarantee && after.guarantee !== undefined)
+    events.push({
+      reason: "GuaranteeChanged",
+      note: `the guarantee is ${after.guarantee}: ${guaranteeMeaning[after.guarantee]}${unguarded(after)}`,
+    });
+  const needed = [before, after].map((status) => needsReconciliation(status));
+  if (needed[0] === undefined && needed[1] !== undefined)
+    events.push({ reason: "NeedsReconciliation", note: splitCode(needed[1]).message });
+  if (needed[0] !== undefined && needed[1] === undefined)
+    events.push({ reason: "Reconciled", note: "no effect has an unknown outcome any more" });
+  events.push(...ownerEvents(input));
+  const holder = after.holder;
+  const sameHolder = holder?.identity === before?.holder?.identity;
+  if (holder !== undefined && showsExpired(holder) && !(sameHolder && showsExpired(before?.holder)))
+    events.push(expired(withToken(nameOf(holder), holder.token), durationSeconds));
+  return events;
+};
+
+const needsReconciliation = (status: FencedResourceStatus | undefined): string | undefined =>
+  status?.conditions?.find(({ type }) => type === reconciliationCondition.type)?.message;
+
+/** Why the boundary of a resource makes less true than it could. One that was never asked for is no news. */
+const unguarded = ({ conditions }: FencedResourceStatus): string => {
+  const guarded = conditions?.find(({ type }) => type === "BoundaryGuarded");
+  return guarded?.status === "False" && guarded.reason !== "NoBoundary" ? `; ${guarded.message}` : "";
+};

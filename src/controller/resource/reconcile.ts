@@ -1,0 +1,73 @@
+/** One run for one resource, in five steps: Lease, sequence, boundary, guarantee, status. */
+import type { FencedResource } from "../../api/fenced-resource.ts";
+import { after, elapsed, type MonoTime } from "../../core/time.ts";
+import { timingProblem } from "../../core/timing.ts";
+import type { Reconciled } from "../../kube/work-queue.ts";
+import { reconcileBoundary } from "./boundary-apply.ts";
+import { readBoundary } from "./boundary-read.ts";
+import type { Findings } from "./conditions.ts";
+import { checkMs, type ReconcileContext } from "./context.ts";
+import { countUnknownEffects } from "./effects.ts";
+import { reconcileGuarantee } from "./guarantee.ts";
+import { recordHistory } from "./history.ts";
+import { reconcileLease } from "./lease.ts";
+import { reconcileSequence } from "./sequence-apply.ts";
+import { reconcileStatus } from "./status-apply.ts";
+
+/** A foreign Lease is not watched, a store does not say when it is back: looked at again after this time. */
+const troubledMs = 30_000;
+
+/** The newer of what the watch shows and what we wrote. Another uid is another object, and the watch knows better. */
+export const latest = (seen: FencedResource, written: FencedResource | undefined): FencedResource =>
+  written !== undefined &&
+  written.metadata.uid === seen.metadata.uid &&
+  BigInt(written.metadata.resourceVersion) > BigInt(seen.metadata.resourceVersion)
+    ? written
+    : seen;
+
+/** Milliseconds until the first of these moments. */
+const soonest = (now: MonoTime, moments: readonly (MonoTime | undefined)[]): number | undefined => {
+  const waits = moments.flatMap((at) => (at === undefined ? [] : [Math.max(1, elapsed(now, at))]));
+  return waits.length === 0 ? undefined : Math.min(...waits);
+};
+
+const isTroubled = ({ lease, tokens, boundary, open }: Findings): boolean =>
+  lease !== undefined || tokens !== undefined || typeof boundary !== "string" || open !== undefined;
+
+/** Throws where only another try can decide; nothing was written to the status then. */
+export const reconcileResource = async (context: ReconcileContext): Promise<Reconciled> => {
+  const { deps, resource, memory } = context;
+  recordHistory(context);
+  const binding = await reconcileLease(context);
+  const bound = binding.kind === "bound" ? binding.lease : undefined;
+  // Before the sequence: its mark says how far the sequence has to be at least.
+  const seen = await readBoundary(context, bound);
+  const sequence = await reconcileSequence(context, bound, seen.mark);
+  const boundary = await reconcileBoundary(context, seen, sequence);
+  const { guarantee, open, events } = await reconcileGuarantee(context, seen.access, boundary.findings);
+  const findings: Findings = {
+    invalid: timingProblem(resource),
+    suspended: resource.suspended,
+    lease: binding.kind === "bound" ? undefined : binding,
+    tokens: sequence.trouble,
+    boundary: boundary.findings,
+    open,
+    unknownEffects: await countUnknownEffects(context, seen),
+  };
+  const dueAt = await reconcileStatus(context, {
+    lease: boundary.lease,
+    findings,
+    ceiling: sequence.ceiling,
+    mark: boundary.mark,
+    guarantee,
+    events: [...sequence.events, ...boundary.events, ...events],
+  });
+  const now = deps.clock.mono();
+  return {
+    requeueAfterMs: soonest(now, [
+      ...dueAt,
+      isTroubled(findings) ? after(now, troubledMs) : undefined,
+      memory.access?.found.kind === "ready" ? after(now, checkMs) : undefined,
+    ]),
+  };
+};

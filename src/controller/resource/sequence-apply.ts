@@ -1,0 +1,190 @@
+/** Step 2 of a run: the sequence is brought where its plan wants it, one step after the other. */
+import type { ResourceSpec } from "../../core/resource.ts";
+import { safetyJump } from "../../core/lease.ts";
+import type { Token } from "../../core/token.ts";
+import { sequenceName } from "../../api/names.ts";
+import { elapsed } from "../../core/time.ts";
+import { type FencedLease, keyOf, type Leases } from "../../kube/leases.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Reservation, SequenceState, SequenceStore } from "../../token-store/port.ts";
+import { raiseAbove } from "../../token-store/raise.ts";
+import { sequenceState } from "../../token-store/status.ts";
+import type { Trouble } from "./conditions.ts";
+import { checkMs, type ReconcileContext } from "./context.ts";
+import { planSequence, type SequenceInput } from "./sequence-plan.ts";
+import type { PendingEvent } from "./events.ts";
+import { numberOf } from "./status-mirror.ts";
+
+export interface SequenceResult {
+  /** Where the sequence stands; undefined where that is not known, or where it is not ours. */
+  ceiling: Token | undefined;
+  trouble: Trouble<"TokensConsistent"> | undefined;
+  /** The Lease, after what was taken out of it. */
+  lease: FencedLease | undefined;
+  /** Nothing of what was there before a restore can be granted again. */
+  repaired: boolean;
+  events: readonly PendingEvent[];
+}
+
+export interface SequenceDeps {
+  leases: Leases;
+  clock: Clock;
+}
+
+/** At most: open or repair, then raise by mark, then by floor. More means that somebody works against us. */
+const steps = 6;
+
+type FailedReservation = Exclude<Reservation, { outcome: "reserved" }>;
+
+const refusedText = (refused: FailedReservation): string => {
+  switch (refused.outcome) {
+    case "unavailable":
+      return refused.message;
+    case "not_ready":
+      return `the sequence is ${refused.reason}`;
+    case "issuer_mismatch":
+      return `the tokens are issued by ${refused.issuer}`;
+    case "sealed":
+      return "the sequence is sealed";
+    case "exhausted":
+      return "no token is left";
+  }
+};
+
+const raised = (above: Token, why: string): PendingEvent => ({
+  reason: "TokenFloorRaised",
+  note: `every token from now on is above ${above}: ${why}`,
+});
+
+/**
+ * `shown`: the sequence by watch or cache. Before it is changed, or reported as troubled, it is read from the store.
+ * Throws where only another try can decide.
+ */
+export const applySequence = async (
+  { leases, clock }: SequenceDeps,
+  store: SequenceStore,
+  resource: ResourceSpec,
+  input: Omit<SequenceInput, "sequence" | "lease"> & { lease: FencedLease | undefined },
+  shown: SequenceState,
+  signal: AbortSignal,
+): Promise<SequenceResult> => {
+  const key = keyOf(resource);
+  const events: PendingEvent[] = [];
+  let { lease, restored } = input;
+  let sequence = shown;
+  const plan = () => planSequence({ ...input, lease: lease?.view, restored, sequence });
+  const ended = (trouble: SequenceResult["trouble"], ceiling?: Token): SequenceResult => ({
+    ceiling: ceiling ?? (sequence.state === "open" ? sequence.ceiling : undefined),
+    trouble,
+    lease,
+    repaired: trouble === undefined,
+    events,
+  });
+  let next = plan();
+  if (next.kind !== "consistent") sequence = await store.read(key, signal);
+  for (let step = 0; step < steps; step += 1) {
+    next = plan();
+    switch (next.kind) {
+      case "consistent":
+        return ended(undefined, next.ceiling);
+      case "stuck":
+        return ended(next);
+      case "open": {
+        sequence = await store.open(key, next.at, signal);
+        if (sequence.state === "open") restored = undefined;
+        if (sequence.state === "open" && next.why !== undefined) events.push(raised(sequence.base, next.why));
+        break;
+      }
+      case "raise": {
+        const reservation = await store.reserve(key, 0n, next.to, signal);
+        if (reservation.outcome !== "reserved")
+          return ended({
+            reason: "StoreUnavailable",
+            message: `the sequence must be raised to ${next.to} (${next.why}): ${refusedText(reservation)}`,
+          });
+        events.push(raised(reservation.ceiling, `${next.why}; they stood at ${next.from}`));
+        sequence = await store.read(key, signal);
+        break;
+      }
+      case "repair": {
+        const done = await raiseAbove({ leases, clock }, store, resource, lease, next.seen, signal);
+        if (done.outcome === "not_raised")
+          return ended({
+            reason: "TokenRegression",
+            message: `${next.why}, and the sequence must be raised above ${next.seen}: ${refusedText(done.reservation)}`,
+          });
+        if (done.outcome === "not_drained")
+          throw new Error(`take old credit out of the Lease of ${key}: ${done.write.outcome}`);
+        events.push(
+          raised(
+            done.above,
+            `${next.why}; the highest number seen was ${next.seen}, and ${safetyJump} more are left out`,
+          ),
+        );
+        lease = done.lease;
+        restored = undefined;
+        sequence = await store.read(key, signal);
+        break;
+      }
+    }
+  }
+  return ended({ reason: "StoreUnavailable", message: "the sequence keeps changing" });
+};
+
+/** A sequence in a database, cached for {@link checkMs}: {@link applySequence} reads it again before it changes it. */
+const lastRead = async (
+  { deps, resource, memory, signal }: ReconcileContext,
+  store: SequenceStore,
+): Promise<SequenceState> => {
+  const { sequence } = memory;
+  if (sequence?.state.state === "open" && elapsed(sequence.at, deps.clock.mono()) < checkMs)
+    return sequence.state;
+  const state = await store.read(keyOf(resource), signal);
+  memory.sequence = { state, at: deps.clock.mono() };
+  return state;
+};
+
+/** `mark`: of a boundary that learns of each token before it is answered, read now. */
+export const reconcileSequence = async (
+  context: ReconcileContext,
+  lease: FencedLease | undefined,
+  mark: Token | undefined,
+): Promise<SequenceResult> => {
+  const { deps, object, resource, memory, restores, signal } = context;
+  const store = deps.storeOf(resource);
+  if (store === undefined)
+    return {
+      ceiling: undefined,
+      trouble: {
+        reason: "StoreNotSupported",
+        message:
+          "this installation has no database for its tokens: name one in its configuration, or use store Status",
+      },
+      lease,
+      repaired: false,
+      events: [],
+    };
+  const key = keyOf(resource);
+  const shown =
+    resource.store === "Status"
+      ? sequenceState(deps.caches.sequences.get({ name: sequenceName(key) }), key)
+      : await lastRead(context, store);
+  const { tokens } = object.status ?? {};
+  const result = await applySequence(
+    deps,
+    store,
+    resource,
+    {
+      issuer: deps.issuer,
+      floor: resource.floor,
+      lease,
+      mirrored: { granted: numberOf(tokens?.granted), ceiling: numberOf(tokens?.ceiling) },
+      mark,
+      restored: memory.repaired < restores ? memory.highest : undefined,
+    },
+    shown,
+    signal,
+  );
+  if (result.repaired) memory.repaired = restores;
+  return result;
+};

@@ -1,0 +1,126 @@
+/**
+ * Step 5 of a run: what was found becomes the status, and the status, if it changed, is written once. Events are recorded
+ * when that write succeeded.
+ */
+import { isDeepStrictEqual } from "node:util";
+import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
+import { apiVersion } from "../../api/names.ts";
+import { after, type MonoTime } from "../../core/time.ts";
+import { fencedResourceKind } from "../../kube/kinds.ts";
+import { keyOf } from "../../kube/leases.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { formatMicroTime } from "../../runtime/microtime.ts";
+import type { ReconcileContext } from "./context.ts";
+import { eventsFor, type PendingEvent } from "./events.ts";
+import { expiryOf } from "./memory.ts";
+import { namesKnown, waitersOf } from "./status-mirror.ts";
+import { type StatusInput, statusOf } from "./status.ts";
+
+/** At most one status write per resource in this time. */
+const pauseMs = 1_000;
+/** After a conflict the watch needs a moment. */
+const conflictMs = 200;
+
+/** RFC 3339 in whole seconds, as Kubernetes writes its own. */
+const timeText = (clock: Clock): string => `${formatMicroTime(clock.wall()).slice(0, 19)}Z`;
+
+const measure = ({ deps, resource }: ReconcileContext, { tokens, boundary }: FencedResourceStatus): void => {
+  const numbers = { granted: tokens?.granted, ceiling: tokens?.ceiling, mark: boundary?.grantedMark };
+  for (const [kind, text] of Object.entries(numbers))
+    if (text !== undefined)
+      deps.metrics.resourceToken?.set({ resource: keyOf(resource), kind }, Number(text));
+};
+
+/** Writes the status if it changed and records the events if that succeeded. Answers when to come back for it. */
+const writeStatus = async (
+  context: ReconcileContext,
+  status: FencedResourceStatus,
+  events: readonly PendingEvent[],
+): Promise<MonoTime | undefined> => {
+  const { deps, object, memory, signal } = context;
+  const { clock, client } = deps;
+  const now = clock.mono();
+  const { unanswered } = memory;
+  memory.unanswered = undefined;
+  if (isDeepStrictEqual(object.status, status)) {
+    // Nothing to write. Where an earlier write was not answered, it may be what made this so, and its events are due.
+    record(context, isDeepStrictEqual(unanswered?.status, status) ? (unanswered?.events ?? []) : []);
+    return undefined;
+  }
+  const notBefore = memory.writtenAt === undefined ? now : after(memory.writtenAt, pauseMs);
+  if (now < notBefore) return notBefore;
+  signal.throwIfAborted();
+  const written = await client.updateStatus(fencedResourceKind, { ...object, status }, signal);
+  switch (written.outcome) {
+    case "ok":
+      memory.written = written.object;
+      memory.writtenAt = clock.mono();
+      memory.observations = { verified: false, refusedStale: 0 };
+      record(context, events);
+      return undefined;
+    case "unknown":
+      memory.unanswered = { status, events };
+      return after(clock.mono(), conflictMs);
+    case "conflict":
+      return after(clock.mono(), conflictMs);
+    case "gone":
+      return undefined;
+    case "exists":
+    case "refused":
+    case "unavailable":
+      throw new Error(`the status of ${keyOf(object.metadata)} was not written: ${written.message}`);
+  }
+};
+
+/** Records what was done, then what became of it. */
+const record = ({ deps, object, memory }: ReconcileContext, events: readonly PendingEvent[]): void => {
+  const { namespace, name, uid } = object.metadata;
+  const regarding = { apiVersion, kind: "FencedResource", namespace, name, uid };
+  for (const { reason, note } of [...memory.pendingEvents, ...events]) {
+    deps.events.record({ regarding, reason, note });
+    deps.log.info({ resource: `${namespace}/${name}`, reason, note }, "event");
+  }
+  memory.pendingEvents = [];
+};
+
+/** What the steps before found, and what they did. */
+export type Found = Pick<StatusInput, "lease" | "findings" | "ceiling" | "mark" | "guarantee"> & {
+  events: readonly PendingEvent[];
+};
+
+/** Answers when to come back: for a write that had to wait, and for what only time changes. */
+export const reconcileStatus = async (
+  context: ReconcileContext,
+  found: Found,
+): Promise<(MonoTime | undefined)[]> => {
+  const { deps, object, resource, memory } = context;
+  const { lease } = found;
+  const now = deps.clock.mono();
+  const expiry = expiryOf(memory, lease?.view, resource.durationSeconds, now);
+  const waiters = waitersOf(object.status?.waitersByReplica, memory.heartbeats, now);
+  memory.heartbeats = waiters.heartbeats;
+  const names = namesKnown(object.status, memory.names);
+  const { status, changes } = statusOf({
+    ...found,
+    ...memory.observations,
+    before: object.status,
+    generation: object.metadata.generation,
+    issuer: deps.issuer,
+    expired: expiry.expired,
+    names,
+    forcedBy: memory.forcedBy,
+    waiters,
+    now: timeText(deps.clock),
+  });
+  const events = eventsFor({
+    before: object.status,
+    names,
+    after: status,
+    changes,
+    forcedBy: memory.forcedBy,
+    durationSeconds: lease?.view.durationSeconds ?? resource.durationSeconds,
+  });
+  measure(context, status);
+  memory.pendingEvents = [...memory.pendingEvents, ...found.events];
+  return [await writeStatus(context, status, events), expiry.dueAt, waiters.dueAt];
+};

@@ -1,0 +1,82 @@
+/** The status of a resource, put together from what was found. Pure. */
+import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
+import { transfersOf } from "../../api/history.ts";
+import type { Guarantee } from "../../core/resource.ts";
+import { noToken, type Token } from "../../core/token.ts";
+import type { FencedLease } from "../../kube/leases.ts";
+import { conditionsOf, type Findings } from "./conditions.ts";
+import { holderMirror, type Names, numberOf, present, tokensMirror } from "./status-mirror.ts";
+import { type OwnershipChange, changesSince, transfersAfter, withRefusals } from "./transfers.ts";
+
+export interface StatusInput {
+  before: FencedResourceStatus | undefined;
+  generation: number | undefined;
+  findings: Findings;
+  guarantee: Guarantee;
+  issuer: string;
+  /** The Lease, if it is the resource's own. */
+  lease: FencedLease | undefined;
+  /** The holder's lease ran out by our own observation, and nobody took it. */
+  expired: boolean;
+  names: Names;
+  ceiling: Token | undefined;
+  mark: Token | undefined;
+  /** Who took the resource away by force from whom, and why. */
+  forcedBy: Names;
+  /** Since the last write: the guard was seen to refuse, and so many stale writes it refused. */
+  verified: boolean;
+  refusedStale: number;
+  waiters: { total: number; byReplica: NonNullable<FencedResourceStatus["waitersByReplica"]> };
+  /** RFC 3339. */
+  now: string;
+}
+
+export interface StatusResult {
+  status: FencedResourceStatus;
+  changes: OwnershipChange[];
+}
+
+export const statusOf = (found: StatusInput): StatusResult => {
+  const { before, lease, now, mark } = found;
+  const transfers = transfersOf(before);
+  const changes = changesSince(
+    {
+      holder: before?.holder,
+      granted: numberOf(before?.tokens?.granted) ?? noToken,
+      transfers,
+      fresh: before?.tokens === undefined,
+    },
+    lease?.view,
+  );
+  const all = withRefusals(
+    transfersAfter(transfers, changes, found.names, now, found.forcedBy),
+    found.refusedStale,
+  );
+  const boundary = present({
+    ...before?.boundary,
+    grantedMark: mark?.toString() ?? before?.boundary?.grantedMark,
+    verifiedTime: found.verified ? now : before?.boundary?.verifiedTime,
+    refusedStaleTime: found.refusedStale > 0 ? now : before?.boundary?.refusedStaleTime,
+  });
+  const { byReplica, total } = found.waiters;
+  const status = present<FencedResourceStatus>({
+    observedGeneration: found.generation,
+    guarantee: found.guarantee,
+    issuer: found.issuer,
+    holder: holderMirror(lease, found.expired),
+    waiters: total,
+    waitersByReplica: Object.keys(byReplica).length === 0 ? undefined : byReplica,
+    transfers: all.slice(-10),
+    earlierTransfers: all.length > 10 ? all.slice(0, -10) : undefined,
+    tokens: tokensMirror(before?.tokens, lease, found.ceiling),
+    boundary: Object.keys(boundary).length === 0 ? undefined : boundary,
+    conditions: conditionsOf(
+      before?.conditions ?? [],
+      found.findings,
+      found.guarantee,
+      found.generation,
+      now,
+    ),
+  });
+  return { status, changes };
+};

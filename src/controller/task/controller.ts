@@ -1,0 +1,120 @@
+/** FencedTasks kept going by the one leader: their Jobs made, their ends put on record. */
+import type { FencedTask } from "../../api/fenced-task.ts";
+import type { AttemptPod, JobObject } from "../../api/k8s.ts";
+import { taskLabel } from "../../api/names.ts";
+import { taskStates } from "../../core/task.ts";
+import type { Change } from "../../kube/cache.ts";
+import { attemptPodKind, fencedTaskKind, jobKind } from "../../kube/kinds.ts";
+import { keyOf } from "../../kube/leases.ts";
+import { makeQueue, type Reconciled } from "../../kube/work-queue.ts";
+import { makeReflector } from "../../kube/reflector.ts";
+import { watchIn } from "../../kube/scoped.ts";
+import type { Kind, KubeObject, Transport } from "../../kube/types.ts";
+import type { Random } from "../../runtime/clock.ts";
+import type { Metrics } from "../../runtime/metrics.ts";
+import { makeTaskMemory, reconcileTask, resourceOf, type TaskDeps, type TaskMemory } from "./reconcile.ts";
+
+export interface TaskControllerDeps extends TaskDeps {
+  transport: Transport;
+  /** Left out: all. */
+  namespaces: readonly string[] | undefined;
+  random: Random;
+  metrics: Pick<Metrics, "tasks">;
+}
+
+/** Reconciles at a time: each waits for the API server most of the time. */
+const concurrency = 4;
+
+const taskOf = ({ metadata }: KubeObject): string =>
+  `${metadata.namespace}/${metadata.labels?.[taskLabel] ?? ""}`;
+
+/** What a watch shows, by the task that each object names. */
+const makeTaskIndex = <T extends KubeObject>() => {
+  const known = new Map<string, Map<string, T>>();
+  return {
+    of: (task: string): T[] => [...(known.get(task)?.values() ?? [])],
+    note(change: Change<T>): void {
+      const { object } = change;
+      const before = taskOf(change.type === "modified" ? change.previous : object);
+      known.get(before)?.delete(object.metadata.name);
+      if (known.get(before)?.size === 0) known.delete(before);
+      if (change.type === "deleted") return;
+      const own = known.get(taskOf(object)) ?? new Map<string, T>();
+      known.set(taskOf(object), own.set(object.metadata.name, object));
+    },
+  };
+};
+
+/** Runs until `signal` is aborted; resolves when what ran has ended. Writes nothing afterwards. For the leader alone. */
+export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): Promise<void> => {
+  const { transport, namespaces, observed, clock, random, log, metrics } = deps;
+  const memories = new Map<string, TaskMemory>();
+  const index = { jobs: makeTaskIndex<JobObject>(), pods: makeTaskIndex<AttemptPod>() };
+  let isSynced = false;
+
+  const reconcile = async (key: string): Promise<Reconciled> => {
+    const [namespace = "", name = ""] = key.split("/");
+    const object = tasks.get({ namespace, name });
+    if (object === undefined) {
+      memories.delete(key);
+      return {};
+    }
+    const memory = memories.get(key) ?? makeTaskMemory();
+    memories.set(key, memory);
+    const lease = observed.get(resourceOf(object));
+    return reconcileTask(
+      deps,
+      { object, jobs: index.jobs.of(key), pods: index.pods.of(key), lease },
+      memory,
+      signal,
+    );
+  };
+  const queue = makeQueue({ name: "fencedtasks", reconcile, concurrency, clock, random, log });
+  const add = (key: string): void => {
+    if (isSynced) queue.add(key);
+  };
+
+  const watch = <T extends KubeObject>(kind: Kind<T>, note: (change: Change<T>) => string, labelled = true) =>
+    watchIn(namespaces, (namespace) =>
+      makeReflector<T>({
+        transport,
+        clock,
+        random,
+        log,
+        namespace,
+        kind,
+        ...(labelled && { labelSelector: taskLabel }),
+        onChange: (change) => add(note(change)),
+      }),
+    );
+  const countNone = (): void => {
+    for (const state of taskStates) metrics.tasks.set({ state }, 0);
+  };
+  countNone();
+  const count = ({ status }: FencedTask, by: 1 | -1): void =>
+    metrics.tasks.inc({ state: status?.state ?? "Pending" }, by);
+  const noteTask = (change: Change<FencedTask>): string => {
+    if (change.type === "modified") count(change.previous, -1);
+    count(change.object, change.type === "deleted" ? -1 : 1);
+    return keyOf(change.object.metadata);
+  };
+  const tasks = watch(fencedTaskKind, noteTask, false);
+  const jobs = watch(jobKind, (change) => {
+    index.jobs.note(change);
+    return taskOf(change.object);
+  });
+  const pods = watch(attemptPodKind, (change) => {
+    index.pods.note(change);
+    return taskOf(change.object);
+  });
+
+  const watches = [tasks, jobs, pods];
+  const running = watches.map((each) => each.start(signal));
+  // Rejected where it is stopped before: then there is nothing to do.
+  await Promise.allSettled(watches.map((each) => each.synced()));
+  isSynced = true;
+  for (const { metadata } of tasks.list()) add(keyOf(metadata));
+  await Promise.all(running);
+  await queue.drain(signal);
+  countNone();
+};

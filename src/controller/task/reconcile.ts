@@ -1,0 +1,324 @@
+/**
+ * One run for one task. What the watches show decides whether there is anything to do; what is done then is planned again
+ * from what the API server has now, one step after the other.
+ */
+import type { FencedTask } from "../../api/fenced-task.ts";
+import type { AttemptPod, JobObject } from "../../api/k8s.ts";
+import { taskLabel } from "../../api/names.ts";
+import { forced } from "../../core/lease.ts";
+import { messageOf } from "../../core/message.ts";
+import { type Observation, takeableAt } from "../../core/observation.ts";
+import type { Block, TaskAttempt, TaskMessage } from "../../core/task.ts";
+import { after, elapsed, type MonoTime, type WallTime } from "../../core/time.ts";
+import { attemptPodKind, fencedTaskKind, jobKind } from "../../kube/kinds.ts";
+import { type FencedLease, heldSeconds, keyOf, type Leases, type ResourceName } from "../../kube/leases.ts";
+import type { Reconciled } from "../../kube/work-queue.ts";
+import type { KubeClient } from "../../kube/types.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Logger } from "../../runtime/logger.ts";
+import { parseMicroTime } from "../../runtime/microtime.ts";
+import { readTask } from "../../task-store/record.ts";
+import type { TaskAnswer, Tasks } from "../../task-store/tasks.ts";
+import type { OpenEffects } from "../../boundary/port.ts";
+import { rightOf } from "./end.ts";
+import { attemptJob, isOwned } from "./job.ts";
+import { planTask, type TaskPlan, type TaskView } from "./plan.ts";
+
+/** A Lease, and since when its record has stood unchanged. */
+interface ObservedLease {
+  lease: FencedLease;
+  observation: Observation;
+}
+
+export interface TaskDeps {
+  client: Pick<KubeClient, "get" | "list" | "create" | "patch">;
+  tasks: Tasks;
+  leases: Pick<Leases, "get" | "write">;
+  /** What the watch shows of the Leases, and what was read since. */
+  observed: {
+    get(resource: ResourceName): ObservedLease | undefined;
+    put(resource: ResourceName, lease: FencedLease): ObservedLease;
+  };
+  resources: {
+    /** Throws where the boundary does not answer. */
+    openEffects(resource: ResourceName): Promise<OpenEffects>;
+    /** How long ago a checkpoint was committed together with data, in milliseconds. */
+    checkpointMs(resource: ResourceName): Promise<number | undefined>;
+  };
+  clock: Clock;
+  log: Logger;
+}
+
+/** A task with all that belongs to it, as it was seen. */
+export interface SeenTask {
+  object: FencedTask;
+  jobs: readonly JobObject[];
+  pods: readonly AttemptPod[];
+  lease: ObservedLease | undefined;
+}
+
+/** Kept of each task between two runs, in this process alone. */
+export interface TaskMemory {
+  /** What stands as it stands, and since when. */
+  stood: Map<string, { as: string; since: MonoTime }>;
+  /** The Job that cannot be made before this moment, and for which version of the task. */
+  paused: { job: string; until: MonoTime } | undefined;
+}
+
+export const makeTaskMemory = (): TaskMemory => ({ stood: new Map(), paused: undefined });
+
+/** A Job that was refused, or that somebody deleted, is made again after this time. */
+const pauseMs = { refused: 30_000, made: 5_000 };
+
+/** More than a task ever needs in one run: it stops what would go round in circles. */
+const mostSteps = 10;
+
+export const resourceOf = ({ metadata, spec }: FencedTask): ResourceName => ({
+  namespace: metadata.namespace,
+  name: spec.resource,
+});
+
+const pausedJob = ({ metadata }: FencedTask, id: string): string => `${id}/${metadata.generation}`;
+
+const msBetween = (start: WallTime | undefined, end: WallTime | undefined): number =>
+  start === undefined || end === undefined ? 0 : Number(end - start) / 1000;
+
+const viewOf = ({ object, jobs, pods, lease }: SeenTask, memory: TaskMemory, clock: Clock): TaskView => {
+  const now = clock.mono();
+  /** `recordedMs`: for how long by what others wrote. Only a process that sees the task for the first time asks it. */
+  const standsMs = (what: string, as: string, recordedMs = 0): number => {
+    const known = memory.stood.get(what);
+    if (known?.as === as) return elapsed(known.since, now);
+    const passedMs = known === undefined ? Math.max(0, recordedMs) : 0;
+    memory.stood.set(what, { as, since: after(now, -passedMs) });
+    return passedMs;
+  };
+  const task = readTask(object.status);
+  const held = task.attempts.findLast(({ end, held }) => end === undefined && held !== undefined)?.held;
+  // No longer than its Lease bears out, whatever this clock says.
+  const heldMs = lease === undefined ? 0 : heldSeconds(lease.lease, clock.wall()) * 1000;
+  // Counted from the end of the lease as it was at the last checkpoint: later than that by one term, never earlier.
+  const acquired = parseMicroTime(lease?.lease.object.spec.acquireTime ?? "");
+  const spokeMs = heldMs - msBetween(acquired, task.leaseEnds);
+  const leaseMs =
+    lease === undefined
+      ? Infinity
+      : elapsed(
+          now,
+          takeableAt(lease.observation, lease.lease.view, true, {
+            durationSeconds: Infinity,
+            lockDelaySeconds: 0,
+            fenced: true,
+          }),
+        );
+  const right = held === undefined ? "forgotten" : rightOf(lease?.lease.view, held, leaseMs <= 0);
+  const ended = task.attempts.findLast(({ end }) => end !== undefined);
+  const { paused } = memory;
+  const planned = task.attempts.find(({ end }) => end === undefined)?.id ?? "";
+  const job = jobs.find(({ metadata }) => metadata.name === planned);
+  return {
+    object,
+    task,
+    jobs,
+    pods,
+    right,
+    since: {
+      right: standsMs("right", `${held?.token} ${right}`),
+      held: standsMs("held", `${held?.token}`, heldMs),
+      checkpoint: standsMs("checkpoint", `${held?.token} ${task.checkpoint?.sequence}`, spokeMs),
+      job: standsMs("job", `${job?.metadata.uid} ${job?.spec.suspend} ${pods.length}`),
+      end: standsMs("end", `${ended?.id} ${ended?.held?.token}`, msBetween(ended?.end?.time, clock.wall())),
+    },
+    leaseMs,
+    pauseMs: paused?.job === pausedJob(object, planned) ? elapsed(now, paused.until) : 0,
+  };
+};
+
+/** In this order: an attempt that is on record has had a pod, a pod that is gone was counted by its Job. */
+const look = async (
+  { client, leases, observed }: TaskDeps,
+  ref: ResourceName,
+  signal: AbortSignal,
+): Promise<SeenTask | undefined> => {
+  const found = await client.get(fencedTaskKind, ref, signal);
+  if (found.outcome === "absent") return undefined;
+  const { object } = found;
+  const own = { namespace: ref.namespace, labelSelector: `${taskLabel}=${ref.name}` };
+  const { items: pods } = await client.list(attemptPodKind, own, signal);
+  const { items: jobs } = await client.list(jobKind, own, signal);
+  const resource = resourceOf(object);
+  const lease = await leases.get(resource, signal);
+  return { object, pods, jobs, lease: lease && observed.put(resource, lease) };
+};
+
+interface TaskStepInput {
+  deps: TaskDeps;
+  object: FencedTask;
+  lease: FencedLease | undefined;
+  memory: TaskMemory;
+  signal: AbortSignal;
+}
+
+const send = async (
+  { deps, object, signal }: TaskStepInput,
+  message: TaskMessage,
+): Promise<Exclude<TaskAnswer, { outcome: "unavailable" }>> => {
+  const answer = await deps.tasks.send(object.metadata, message, signal);
+  if (answer.outcome === "unavailable")
+    throw new Error(`the status of ${keyOf(object.metadata)} was not written: ${answer.message}`);
+  return answer;
+};
+
+/** Makes the Job of an attempt that is on record; again where it was there before, and is not. */
+const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
+  const { deps, memory, signal } = input;
+  const { client, clock, log } = deps;
+  const planned = await send(input, { kind: "planned", id });
+  if (planned.outcome !== "accepted") return;
+  const { object, task } = planned;
+  // Whoever began it meanwhile has a Job.
+  if (task.attempts.find((attempt) => attempt.id === id)?.held !== undefined) return;
+  const pause = (ms: number) => {
+    memory.paused = { job: pausedJob(object, id), until: after(clock.mono(), ms) };
+  };
+  const made = await client.create(jobKind, attemptJob(object, id), signal);
+  switch (made.outcome) {
+    case "ok":
+      pause(pauseMs.made);
+      log.info({ task: keyOf(object.metadata), job: id }, "the Job of an attempt was made");
+      if (task.refusal !== undefined) await send(input, { kind: "blocked", id, why: undefined });
+      return;
+    case "exists": {
+      const there = await client.get(jobKind, { namespace: object.metadata.namespace, name: id }, signal);
+      if (there.outcome === "absent" || isOwned(there.object, object)) return;
+      await send(input, {
+        kind: "ended",
+        id,
+        maxAttempts: object.spec.maxAttempts,
+        outcome: "Moved",
+        reason: "JobNameTaken",
+        openEffects: 0,
+      });
+      return;
+    }
+    case "refused":
+      pause(pauseMs.refused);
+      await send(input, {
+        kind: "blocked",
+        id,
+        why: { reason: "JobRefused", message: `the Job of the next attempt was refused: ${made.message}` },
+      });
+      return;
+    case "gone":
+    case "conflict":
+    case "unavailable":
+    case "unknown":
+      throw new Error(`the Job ${object.metadata.namespace}/${id} was not made: ${made.message}`);
+  }
+};
+
+/** Takes the resource away from an attempt that nothing else can stop; false where its Lease has changed meanwhile. */
+const revoke = async ({ deps, object, lease, signal }: TaskStepInput, why: string): Promise<boolean> => {
+  if (lease === undefined) return false;
+  const { leases, observed, clock } = deps;
+  const resource = resourceOf(object);
+  const { decision } = readTask(object.status);
+  const reason =
+    why === "Cancelled" && decision?.action === "cancel"
+      ? `cancelled by ${decision.by}: ${decision.reason}`
+      : why;
+  const by = `the task ${keyOf(object.metadata)}: ${reason}`;
+  const written = await leases.write(resource, lease, forced(lease.view, by, clock.wall()), signal);
+  if (written.outcome === "ok") observed.put(resource, written.object);
+  else if (written.outcome !== "conflict")
+    throw new Error(`the Lease of ${keyOf(resource)} was not taken away: ${written.message}`);
+  return written.outcome === "ok";
+};
+
+/** Effects of which nobody knows what became. While that cannot be told, the status says why the attempt has no end. */
+const openEffectsOf = async (input: TaskStepInput, { id, held }: TaskAttempt): Promise<number> => {
+  const { deps, object } = input;
+  if (held === undefined) return 0;
+  const wait = async (why: Block): Promise<never> => {
+    await send(input, { kind: "blocked", id, token: held.token, why });
+    throw new Error(why.message);
+  };
+  const resource = resourceOf(object);
+  const { sent, unknown } = await deps.resources
+    .openEffects(resource)
+    .catch((error: unknown) => wait({ reason: "BoundaryUnreachable", message: messageOf(error) }));
+  if (sent === 0) return unknown;
+  const message = `${id} has ended, and an effect of ${keyOf(resource)} is still on its way`;
+  return wait({ reason: "EffectOnItsWay", message });
+};
+
+const apply = async (input: TaskStepInput, plan: Exclude<TaskPlan, { kind: "wait" }>): Promise<void> => {
+  const { deps, object, signal } = input;
+  switch (plan.kind) {
+    case "attempt":
+      return makeAttempt(input, plan.id);
+    case "working":
+      await send(input, { kind: "working", token: plan.token });
+      return;
+    case "blocked":
+      await send(input, plan);
+      return;
+    case "end": {
+      const { attempt, end, revokes } = plan;
+      if (revokes === true && !(await revoke(input, end.reason))) return;
+      await send(input, {
+        kind: "ended",
+        id: attempt.id,
+        token: attempt.held?.token,
+        maxAttempts: object.spec.maxAttempts,
+        openEffects: await openEffectsOf(input, attempt),
+        ...end,
+      });
+      return;
+    }
+    case "stop":
+    case "expire": {
+      const { namespace, name, uid } = plan.job.metadata;
+      const change = { metadata: { uid }, spec: plan.change };
+      const patched = await deps.client.patch(jobKind, { namespace, name }, change, signal);
+      if (patched.outcome === "ok" || patched.outcome === "gone" || patched.outcome === "conflict") return;
+      throw new Error(`the Job ${namespace}/${name} was not changed: ${patched.message}`);
+    }
+  }
+};
+
+/** Who could not say how far the data has come is asked again after this time. */
+const askAgainMs = 30_000;
+
+/** Checkpoints that were committed with data are seen nowhere else, and are asked for before an attempt is stopped. */
+const withCheckpoint = async (view: TaskView, { resources }: TaskDeps): Promise<TaskView> => {
+  const limit = view.object.spec.progressDeadlineSeconds;
+  const { since } = view;
+  if (limit === undefined || view.right !== "held" || since.checkpoint < limit * 1000) return view;
+  // While nobody can say, this deadline is not judged; every other one is.
+  const committed = await resources
+    .checkpointMs(resourceOf(view.object))
+    .catch(() => Math.max(0, limit * 1000 - askAgainMs));
+  return { ...view, since: { ...since, checkpoint: Math.min(since.checkpoint, committed ?? Infinity) } };
+};
+
+/** Throws where only another try can decide. */
+export const reconcileTask = async (
+  deps: TaskDeps,
+  seen: SeenTask,
+  memory: TaskMemory,
+  signal: AbortSignal,
+): Promise<Reconciled> => {
+  const plan = async (of: SeenTask) => planTask(await withCheckpoint(viewOf(of, memory, deps.clock), deps));
+  let next = await plan(seen);
+  for (let steps = 0; next.kind !== "wait"; steps += 1) {
+    const { metadata } = seen.object;
+    if (steps === mostSteps) throw new Error(`${keyOf(metadata)} is not settled after ${steps} steps`);
+    const now = await look(deps, metadata, signal);
+    if (now === undefined) return {};
+    next = await plan(now);
+    const { object, lease } = now;
+    if (next.kind !== "wait") await apply({ deps, object, lease: lease?.lease, memory, signal }, next);
+  }
+  return { requeueAfterMs: Number.isFinite(next.ms) ? Math.max(1, next.ms) : undefined };
+};

@@ -1,0 +1,88 @@
+/** Chooses the token (step 2 of acquire.ts): the next one, from the Lease's credit or from a block of the sequence. */
+import { type LeaseView, regressedBlock, safetyJump, spend, validCredit } from "../core/lease.ts";
+import type { ResourceSpec } from "../core/resource.ts";
+import { higher, noToken, type Token } from "../core/token.ts";
+import { keyOf } from "../kube/leases.ts";
+import { type Refusal, refuse } from "./responses.ts";
+import type { CoordinatorDeps } from "./deps.ts";
+import type { Regression } from "./lease-cache.ts";
+
+export interface ReservedToken {
+  token: Token;
+  ceiling: Token;
+  /** How many tokens are lost if this block is thrown away; 0 for credit that stays in the Lease. */
+  gap: bigint;
+  /** The regression that is repaired once this token is committed. */
+  repairs?: Regression;
+}
+
+/** A block is reserved only after the Lease was read. [R] */
+export const chooseToken = async (
+  deps: CoordinatorDeps,
+  resource: ResourceSpec,
+  view: LeaseView,
+): Promise<ReservedToken | Refusal> => {
+  const suspect = deps.cache.regression(resource);
+  const next =
+    suspect === undefined
+      ? spend(view, resource.floor)
+      : ({
+          kind: "reserve",
+          atLeast: higher(resource.floor, jump(higher(suspect.seen, ceilingOf(view)))),
+        } as const);
+  if (next.kind === "spend") return { token: next.token, ceiling: next.ceiling, gap: 0n };
+  const block = await reserveToken(deps, resource, next.atLeast);
+  if ("outcome" in block) return block;
+  if (suspect !== undefined) return { ...block, repairs: suspect };
+  if (!regressedBlock(view, (block.token - 1n) as Token)) return block;
+  deps.metrics.tokenGapsTotal.inc(Number(block.gap));
+  deps.log.warn({ resource: keyOf(resource) }, "the sequence went back in time; raising it");
+  return reserveToken(deps, resource, jump(ceilingOf(view)));
+};
+
+export const ceilingOf = (view: LeaseView): Token => validCredit(view)?.ceiling ?? noToken;
+const jump = (seen: Token): Token => (seen + safetyJump) as Token;
+
+/** A block above `atLeast`, or why there is none. */
+export const reserveToken = async (
+  deps: CoordinatorDeps,
+  resource: ResourceSpec,
+  atLeast: Token,
+): Promise<ReservedToken | Refusal> => {
+  const key = keyOf(resource);
+  const store = deps.storeOf(resource);
+  const notReady = (reason: string, detail: string) =>
+    refuse("not_ready", `${detail} (${key})`, { condition: `TokensConsistent/${reason}` });
+  if (store === undefined)
+    return notReady("StoreNotSupported", `this installation has no ${resource.store} token store`);
+  const reserved = await store.reserve(key, resource.reserve, atLeast);
+  switch (reserved.outcome) {
+    case "reserved": {
+      const gap = reserved.ceiling - reserved.base;
+      deps.metrics.tokensReservedTotal.inc(Number(gap));
+      return { token: (reserved.base + 1n) as Token, ceiling: reserved.ceiling, gap };
+    }
+    case "exhausted":
+      return refuse(
+        "tokens_exhausted",
+        `${key} has granted its last token: make a resource with another name`,
+      );
+    case "sealed":
+      return notReady(
+        "SequenceSealed",
+        "the token sequence was moved to another store: delete the FencedResource, and create it again with the new store in spec.tokens.store",
+      );
+    case "not_ready":
+      return notReady(
+        reserved.reason === "copied" ? "SequenceCopied" : "SequenceMissing",
+        "the token sequence is not open yet: the controller opens it",
+      );
+    case "issuer_mismatch":
+      return refuse(
+        "issuer_mismatch",
+        `the cluster ${reserved.issuer} issues the tokens of ${key}: stop that one, and take its sequence over`,
+      );
+    case "unavailable":
+      return refuse("store_unavailable", `no tokens for ${key}: ${reserved.message}`, { retryAfterMs: 1000 });
+  }
+};

@@ -1,0 +1,29 @@
+import { expect, test } from "vitest";
+import { problem } from "../api/problem.ts";
+import type { Happening } from "../kube/events.ts";
+import { makeAcquireRefusalEvents } from "./rejection-events.ts";
+
+const resource = { namespace: "shop", name: "orders" };
+
+test("a pod that is granted nothing is told why, in its own namespace, where only a person can help", () => {
+  const told: Happening[] = [];
+  const refuse = makeAcquireRefusalEvents({ record: (happening) => told.push(happening) });
+  const user = { username: "system:serviceaccount:depot:default", uid: "", groups: [], extra: {} };
+  const worker = { identity: "pod:second", pod: "worker-2", user };
+  refuse(worker, resource, problem("forbidden", "it may not"));
+  expect(told).toEqual([
+    {
+      regarding: { apiVersion: "v1", kind: "Pod", namespace: "depot", name: "worker-2", uid: "second" },
+      reason: "Waiting",
+      note: "[FL009] worker-2 waits for shop/orders: it may not",
+    },
+  ]);
+  refuse({ ...worker, pod: undefined }, resource, problem("forbidden", "nobody's pod"));
+  refuse(worker, resource, problem("busy", "told by another event"));
+  refuse(worker, resource, problem("not_ready", "this replica ends", { retryAfterMs: 0 }));
+  refuse(worker, resource, problem("outcome_unknown", "the Lease keeps changing"));
+  expect(told).toHaveLength(1);
+  const condition = "BoundaryGuarded/BoundaryUnreachable";
+  refuse(worker, resource, problem("outcome_unknown", "start it", { condition, retryAfterMs: 1000 }));
+  expect(told[1]?.note).toBe("[FL018] worker-2 waits for shop/orders: start it");
+});

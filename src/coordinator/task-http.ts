@@ -1,0 +1,230 @@
+/**
+ * What attempts and operators say of FencedTasks: each is one message to the task, which decides. An attempt has to hold
+ * the task's resource; what it says afterwards is refused, and counted.
+ */
+import type { FastifyRequest } from "fastify";
+import { checkpointBodyMax } from "../api/agent-config.ts";
+import type { Verb } from "../api/names.ts";
+import { type Problem, problem } from "../api/problem.ts";
+import * as api from "../api/task-http.ts";
+import { hasEnded, isWorking, type Task } from "../core/task.ts";
+import type { Token } from "../core/token.ts";
+import { fencedTaskKind } from "../kube/kinds.ts";
+import { keyOf } from "../kube/leases.ts";
+import type { KubeClient } from "../kube/types.ts";
+import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
+import { readTask } from "../task-store/record.ts";
+import type { TaskAnswer, Tasks } from "../task-store/tasks.ts";
+import { type Auth, callerOf } from "./auth.ts";
+import { bodyOf, nameIn } from "./http.ts";
+import type { TaskResources } from "./task-resource.ts";
+
+export interface TaskApiDeps {
+  auth: Auth;
+  client: Pick<KubeClient, "get">;
+  tasks: Tasks;
+  resources: TaskResources;
+  /** Those that this installation watches; undefined: all. */
+  namespaces: readonly string[] | undefined;
+}
+
+const unknownTask = (key: string): Problem =>
+  problem("unknown_task", `there is no FencedTask ${key}: apply one, or correct the name`);
+
+/** Why nothing is begun, and what an operator can do. */
+const closed = (key: string, task: Task): Problem => {
+  const { state, reason } = task;
+  const detail =
+    state === "NeedsReconciliation"
+      ? `nobody knows what became of some work of ${key} (${reason}): see fenceline tasks show ${key}`
+      : hasEnded(task)
+        ? `${key} has ended (${state}: ${reason}): fenceline tasks retry ${key} begins it anew`
+        : `this attempt at ${key} is over: begin a new one`;
+  return problem("task_ended", detail);
+};
+
+/** Why an attempt that spoke does not count. */
+const outdated = (key: string, token: Token, task: Task): Problem => {
+  const { generation } = task;
+  if (token < generation)
+    return problem(
+      "stale_fencing_token",
+      `${key} went on under token ${generation}: what comes under token ${token} is refused`,
+      { token: String(generation) },
+    );
+  return hasEnded(task)
+    ? closed(key, task)
+    : problem("lost", `this attempt at ${key} does not count any more: it lost the resource, or has ended`);
+};
+
+/** The task after a message that it took; what else it answered is thrown. */
+const taken = (key: string, answer: TaskAnswer, refused: (task: Task) => Problem, token?: Token): Task => {
+  switch (answer.outcome) {
+    case "accepted":
+      return answer.task;
+    case "stale":
+      throw new ProblemError(outdated(key, token ?? answer.task.generation, answer.task));
+    case "refused":
+      throw new ProblemError(refused(answer.task));
+    case "absent":
+      throw new ProblemError(unknownTask(key));
+    case "unavailable":
+      throw new ProblemError(
+        problem("store_unavailable", `${key} cannot be written: ${answer.message}`, { retryAfterMs: 1000 }),
+      );
+  }
+};
+
+const checkpointOf = ({ checkpoint }: Task) =>
+  checkpoint && { checkpoint: { sequence: checkpoint.sequence, value: checkpoint.value } };
+
+const refuse = async (): Promise<never> => {
+  throw new ProblemError(
+    problem("unknown_task", "this installation leaves FencedTasks out: set tasks.enabled in its chart"),
+  );
+};
+
+/** What an installation that leaves tasks out answers in their place. */
+export const refuseTasks = (app: HttpsApp): void => {
+  const path = api.taskPath(":namespace", ":name");
+  for (const route of [path, `${path}/:verb`]) app.all(route, refuse);
+};
+
+/** Adds the routes of tasks to `app`. */
+export const addTaskRoutes = (
+  app: HttpsApp,
+  { auth, client, tasks, resources, namespaces }: TaskApiDeps,
+): void => {
+  const path = api.taskPath(":namespace", ":name");
+
+  /** Verbs are those on the task's resource. */
+  const allowed = async (request: FastifyRequest, verb: Verb | "get") => {
+    const who = await callerOf(auth, request);
+    const ref = nameIn(request);
+    const key = keyOf(ref);
+    const found =
+      namespaces?.includes(ref.namespace) === false ? undefined : await client.get(fencedTaskKind, ref);
+    if (found?.outcome !== "found") throw new ProblemError(unknownTask(key));
+    const { spec, status } = found.object;
+    const resource = { namespace: ref.namespace, name: spec.resource };
+    const refused = await auth.authorize(who, verb, resource);
+    if (refused !== undefined) throw new ProblemError(refused);
+    const answer = (task: Task): api.TaskStateAnswer => ({
+      task: key,
+      resource: keyOf(resource),
+      state: task.state,
+      reason: task.reason,
+      generation: String(task.generation),
+      ...checkpointOf(task),
+    });
+    return { who, ref, key, spec, status, resource, answer };
+  };
+
+  app.get(path, async (request) => {
+    const { status, answer } = await allowed(request, "get");
+    return answer(readTask(status));
+  });
+
+  app.post(`${path}/begin`, async (request) => {
+    const { who, ref, key, spec, status, resource } = await allowed(request, "acquire");
+    const { attempt, token, id: job, working } = bodyOf(api.beginRequest, request);
+    const id = job ?? attempt;
+    const caller = { identity: who.identity, attempt };
+    const { holds, owner, name, leaseEnds, released } = await resources.speaker(resource, caller, token, {
+      fresh: true,
+    });
+    if (!holds)
+      throw new ProblemError(
+        problem(
+          "lost",
+          `this attempt does not hold ${keyOf(resource)}, which ${key} needs: acquire it first`,
+        ),
+      );
+    // Another one that gave the resource back has ended, and may have done all of it: that is told a moment later. The
+    // same pod may take another turn; the same user may be two workers.
+    const isSamePod = (holder: string) => holder.startsWith("pod:") && holder.startsWith(`${who.identity}/`);
+    const before = status?.attempts.find(
+      ({ ownerId, end }) =>
+        end === undefined && released.some((holder) => holder === ownerId && !isSamePod(holder)),
+    );
+    if (before !== undefined)
+      throw new ProblemError(
+        problem("outcome_unknown", `nobody knows yet how ${before.attemptId} ended: ask again`, {
+          retryAfterMs: 1000,
+        }),
+      );
+    const isPlanned = status?.attempts.some(({ attemptId, end }) => attemptId === id && end === undefined);
+    if (spec.suspend && isPlanned !== true)
+      throw new ProblemError(
+        problem("task_ended", `${key} is suspended: set spec.suspend to false when work may begin again`),
+      );
+    const answer = await tasks.send(ref, {
+      kind: "begun",
+      id,
+      owner,
+      name,
+      token,
+      openEffects: (await resources.openEffects(resource)).unknown,
+      newRun: job !== undefined && spec.jobTemplate === undefined,
+      fromStart: spec.resume === "FromStart",
+      working,
+      leaseEnds,
+    });
+    const task = taken(key, answer, (now) => closed(key, now), token);
+    if (!isWorking(task)) throw new ProblemError(closed(key, task));
+    return { id, ...checkpointOf(task) };
+  });
+
+  app.post(`${path}/checkpoint`, { bodyLimit: checkpointBodyMax }, async (request) => {
+    const { who, ref, key, resource } = await allowed(request, "acquire");
+    const { attempt, token, sequence, value } = bodyOf(api.checkpointRequest, request);
+    const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token);
+    const answer = await tasks.send(ref, { kind: "checkpoint", sequence, value, token, speaker });
+    const refused = (task: Task): Problem =>
+      isWorking(task) && task.checkpoint !== undefined && token === task.generation
+        ? problem(
+            "checkpoint_out_of_order",
+            `${key} is at checkpoint ${task.checkpoint.sequence}: give a higher one than that, not ${sequence}`,
+          )
+        : closed(key, task);
+    taken(key, answer, refused, token);
+    return { sequence };
+  });
+
+  app.post(`${path}/end`, async (request) => {
+    const { who, ref, key, spec, resource, answer } = await allowed(request, "acquire");
+    const { attempt, token, outcome, reason } = bodyOf(api.endRequest, request);
+    const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token, {
+      fresh: true,
+    });
+    const effects = await resources.openEffects(resource);
+    // Not even its sender knows yet how that will end.
+    if (effects.sent > 0)
+      throw new ProblemError(
+        problem("outcome_unknown", `an effect of ${keyOf(resource)} is on its way: ask again`, {
+          retryAfterMs: 1000,
+        }),
+      );
+    const ended = await tasks.send(ref, {
+      kind: "ended",
+      id: attempt,
+      token,
+      speaker,
+      outcome,
+      reason: reason ?? (outcome === "Succeeded" ? "Completed" : outcome),
+      openEffects: effects.unknown,
+      maxAttempts: spec.maxAttempts,
+    });
+    return answer(taken(key, ended, (task) => closed(key, task), token));
+  });
+
+  app.post(`${path}/decide`, async (request) => {
+    const { who, ref, key, answer } = await allowed(request, "reconcile");
+    const { reason, ...choice } = bodyOf(api.decideRequest, request);
+    const decision = { by: who.user.username, reason };
+    const decided = await tasks.send(ref, { kind: "decided", decision, choice });
+    const refused = ({ state, reason: why }: Task): Problem =>
+      problem("task_undecided", `${key} is ${state} (${why}): there is nothing to ${choice.action}`);
+    return answer(taken(key, decided, refused));
+  });
+};

@@ -1,0 +1,91 @@
+/** The resource of a task: whether its Lease names who speaks of the task, and what its boundary does not know. */
+import { problem } from "../api/problem.ts";
+import type { Boundary, OpenEffects } from "../boundary/port.ts";
+import { type HolderId, holderId, renewal } from "../core/lease.ts";
+import type { Speaker } from "../core/task.ts";
+import { wallTime } from "../core/time.ts";
+import type { Token } from "../core/token.ts";
+import { keyOf, type ResourceName } from "../kube/leases.ts";
+import { ProblemError } from "../runtime/http/server.ts";
+import type { Caller } from "./responses.ts";
+import type { CoordinatorDeps } from "./deps.ts";
+import { type CachedLease, readFresh } from "./lease-cache.ts";
+
+export interface TaskResources {
+  /**
+   * Whether the Lease names this attempt with this token; one that ran out and that nobody took still does. `fresh`:
+   * by a read of now, whatever the watch shows. `released`: who gave the resource back lately.
+   */
+  speaker(
+    resource: ResourceName,
+    caller: Caller,
+    token: Token,
+    options?: { fresh: boolean },
+  ): Promise<Speaker & { name: string | undefined; released: readonly HolderId[] }>;
+  /**
+   * Effects outside without a known end; none where its boundary keeps none. Throws a ProblemError where the boundary does
+   * not answer: what it may know is not taken for nothing.
+   */
+  openEffects(resource: ResourceName): Promise<OpenEffects>;
+  /** How many effects outside were done under these tokens, each once; undefined where its boundary keeps none. */
+  adoptedEffects(resource: ResourceName, tokens: readonly Token[]): Promise<number | undefined>;
+  /** How long ago a checkpoint was committed together with data behind the boundary, in milliseconds. */
+  checkpointMs(resource: ResourceName): Promise<number | undefined>;
+}
+
+const none: OpenEffects = { open: 0, sent: 0, unknown: 0 };
+
+const unanswered = (name: ResourceName, message: string): ProblemError =>
+  new ProblemError(
+    problem(
+      "outcome_unknown",
+      `the boundary of ${keyOf(name)} does not say which effects are open (${message}): ask again`,
+      { condition: "BoundaryGuarded/BoundaryUnreachable", retryAfterMs: 1000 },
+    ),
+  );
+
+export const makeTaskResources = (
+  deps: Pick<CoordinatorDeps, "leases" | "cache" | "log" | "resources" | "boundaries">,
+): TaskResources => {
+  /** Undefined where there is none; throws where it does not answer. */
+  const boundaryOf = async (name: ResourceName): Promise<Boundary | undefined> => {
+    const resource = deps.resources.cached(name) ?? (await deps.resources.fresh(name));
+    const uid = deps.cache.get(name)?.lease.view.uid;
+    if (resource === undefined || uid === undefined) return undefined;
+    const access = await deps.boundaries.find(resource, uid);
+    if (access.kind === "unready" && access.reason === "BoundaryUnreachable")
+      throw unanswered(name, access.message);
+    return access.kind === "ready" ? access.boundary : undefined;
+  };
+
+  return {
+    async speaker(resource, { identity, attempt }, token, { fresh } = { fresh: false }) {
+      const owner = holderId(identity, attempt);
+      const isNamed = (known: CachedLease | undefined): boolean =>
+        known !== undefined && renewal(known.lease.view, owner, token).kind === "renew";
+      const cached = deps.cache.get(resource);
+      const known = fresh || !isNamed(cached) ? await readFresh(deps, resource) : cached;
+      const { note, renewTime, durationSeconds = 0 } = known?.lease.view ?? {};
+      const leaseEnds =
+        renewTime === undefined ? undefined : wallTime(renewTime + BigInt(durationSeconds) * 1_000_000n);
+      const released = (known?.lease.view.ended ?? []).flatMap(({ holder, reason }) =>
+        reason === "released" ? [holder] : [],
+      );
+      return { owner, holds: isNamed(known), leaseEnds, name: note?.label ?? note?.pod, released };
+    },
+
+    async openEffects(name) {
+      const boundary = await boundaryOf(name);
+      if (boundary?.openEffects === undefined) return none;
+      const counted = await boundary.openEffects();
+      if (counted !== undefined) return counted;
+      const marks = await boundary.marks();
+      if (marks.outcome === "unknown") throw unanswered(name, marks.message);
+      // A guard of an older version keeps no effects.
+      return none;
+    },
+
+    adoptedEffects: async (name, tokens) => (await boundaryOf(name))?.adoptedEffects?.(tokens),
+    checkpointMs: async (name) => (await boundaryOf(name))?.checkpointMs?.(),
+  };
+};

@@ -1,0 +1,121 @@
+/**
+ * The ledger over HTTP, as `fenceline effects` shows it: `…/resources/{name}/effects`, `…/effects/{effect}/{id}`, and
+ * `POST …/reconcile` and `…/probe` below one of them.
+ */
+import type { FastifyRequest } from "fastify";
+import { z } from "zod";
+import { paths } from "../api/http.ts";
+import { problem } from "../api/problem.ts";
+import { parse, peopleText } from "../api/text.ts";
+import { type EffectName, type Ledger, type LedgerEntry, standingOf } from "../ledger/port.ts";
+import { effectRecord, outcomes } from "../ledger/record.ts";
+import { isMissingRight } from "../ledger/refusal.ts";
+import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
+import type { AdmissionDeps } from "./admission.ts";
+import type { Finding } from "./probe.ts";
+import type { Target } from "./request.ts";
+import type { UpstreamHeaders } from "./upstream.ts";
+
+const states = ["unknown", "open", "all"] as const;
+const listRequest = z.object({ state: z.enum(states).default("open") });
+const reconcileRequest = z.strictObject({ outcome: z.enum(outcomes), reason: peopleText });
+/** For the service, which knows its callers by them. */
+const probeRequest = z.strictObject({
+  headers: z
+    .record(z.string().regex(/^[A-Za-z0-9-]{1,64}$/), z.string().regex(/^[\t -~]{0,8192}$/))
+    .default({}),
+});
+
+interface LedgerRouteDeps extends Pick<AdmissionDeps, "authorize"> {
+  ledger: Ledger;
+  /** Asks the service what became of an effect. Left out: there is none to be asked. */
+  look?: (
+    name: EffectName,
+    resource: Target["resource"],
+    headers: UpstreamHeaders,
+    by: string,
+  ) => Promise<Finding>;
+}
+
+/** Keeping what was found out takes a right that a login may lack. */
+const mayDecide = async <T>(decision: Promise<T>): Promise<T> =>
+  decision.catch((error: unknown) => {
+    if (!isMissingRight(error)) throw error;
+    throw new ProblemError(
+      problem(
+        "forbidden",
+        "the gateway's login may not decide: grant it fenceline_admin, or use fenceline effects reconcile",
+      ),
+    );
+  });
+
+const read = <T>(schema: z.ZodType<T>, value: unknown): T => {
+  const parsed = parse(schema, value);
+  if (parsed.ok) return parsed.value;
+  const { message, field } = parsed.refusal;
+  throw new ProblemError(problem("invalid_request", message, { field }));
+};
+
+export const addLedgerRoutes = (app: HttpsApp, { ledger, authorize, look }: LedgerRouteDeps): void => {
+  const allowed = async (
+    request: FastifyRequest,
+    verb: "get" | "reconcile",
+  ): Promise<{ resource: Target["resource"]; user: string }> => {
+    const { namespace = "", name = "" } = request.params as Record<string, string>;
+    const resource = { namespace, name };
+    const who = await authorize(request.headers.authorization ?? "", request.ip, resource, verb);
+    if ("code" in who) throw new ProblemError(who);
+    return { resource, ...who };
+  };
+
+  const find = async (
+    request: FastifyRequest,
+    { namespace, name }: Target["resource"],
+  ): Promise<LedgerEntry> => {
+    const { effect = "", id = "" } = request.params as Record<string, string>;
+    const resource = `${namespace}/${name}`;
+    const entry = await ledger.read({ resource, name: effect, id });
+    if (entry !== undefined) return entry;
+    throw new ProblemError(
+      problem("unknown_effect", `${resource} has no effect ${effect}/${id}: nothing was ever sent under it`),
+    );
+  };
+
+  const path = `${paths.resource(":namespace", ":name")}/effects`;
+
+  app.get(path, async (request) => {
+    const {
+      resource: { namespace, name },
+    } = await allowed(request, "get");
+    const { state } = read(listRequest, request.query);
+    const entries = await ledger.list({ resource: `${namespace}/${name}`, open: state !== "all" });
+    const items =
+      state === "unknown" ? entries.filter((entry) => standingOf(entry).state === state) : entries;
+    return { items: items.map(effectRecord) };
+  });
+
+  app.get(`${path}/:effect/:id`, async (request) =>
+    effectRecord(await find(request, (await allowed(request, "get")).resource)),
+  );
+
+  app.post(`${path}/:effect/:id/reconcile`, async (request) => {
+    const { resource, user } = await allowed(request, "reconcile");
+    const { outcome: state, reason } = read(reconcileRequest, request.body);
+    const entry = await find(request, resource);
+    const decided = await mayDecide(ledger.decide(entry, { state, reason: `${user}: ${reason}` }));
+    const now = effectRecord(await find(request, resource));
+    if (decided) return now;
+    throw new ProblemError(
+      problem("effect_ended", `it is ${now.state}, not unknown: there is nothing to reconcile`),
+    );
+  });
+
+  if (look === undefined) return;
+  app.post(`${path}/:effect/:id/probe`, async (request) => {
+    const { resource, user } = await allowed(request, "reconcile");
+    const { headers } = read(probeRequest, request.body ?? {});
+    const entry = await find(request, resource);
+    const { said } = await mayDecide(look(entry, resource, headers, user));
+    return { ...effectRecord(await find(request, resource)), said };
+  });
+};

@@ -1,0 +1,390 @@
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { connect as connectTcp, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { connect as connectTls } from "node:tls";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { makeFakeClock, makeFakeRandom } from "../../../test/support/clock.ts";
+import { loopbacks } from "../../../test/support/loopbacks.ts";
+import { type Certificate, makeCertificate } from "../../../test/harness/fault-proxy/certificate.ts";
+import { problem, problemSchema } from "../../api/problem.ts";
+import { certificateFiles } from "../tls/certificate.ts";
+
+const pollMs = certificateFiles("", "").pollMs;
+import type { Check } from "../health.ts";
+import { makeHttpClient } from "./client.ts";
+import { type HttpsApp, type Limits, listen, makeApiServer, makeOpsServer, ProblemError } from "./server.ts";
+import { KubeError } from "../../kube/errors.ts";
+import { makeLogger } from "../logger.ts";
+import { makeMetrics } from "../metrics.ts";
+import { systemClock } from "../clock.ts";
+
+let folder: string;
+let authority: Certificate;
+const closers: (() => Promise<unknown> | void)[] = [];
+const lines: string[] = [];
+const log = makeLogger({ level: "debug", sink: { write: (line) => lines.push(line) } });
+const clock = makeFakeClock();
+const deps = { clock, random: makeFakeRandom(), log };
+
+const file = (name: string): string => join(folder, name);
+const issue = async (commonName: string): Promise<void> => {
+  const { cert, key } = makeCertificate({ commonName, names: ["127.0.0.1", "localhost"], issuer: authority });
+  await writeFile(file("tls.crt"), cert);
+  await writeFile(file("tls.key"), key);
+};
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), "fenceline-"));
+  authority = makeCertificate({ commonName: "test authority" });
+  await writeFile(file("ca.crt"), authority.cert);
+  await issue("first");
+  lines.length = 0;
+});
+afterEach(async () => {
+  for (const close of closers.splice(0).toReversed()) await close();
+  await rm(folder, { recursive: true });
+});
+
+const serve = async (
+  limits: Partial<Limits> = {},
+): Promise<{ app: HttpsApp; port: number; asked: () => number }> => {
+  const app = await makeApiServer({
+    ...deps,
+    limits,
+    certificate: certificateFiles(file("tls.crt"), file("tls.key")),
+  });
+  app.post("/echo", (request, reply) => reply.send({ got: request.body, trace: request.id }));
+  app.get("/busy", () => {
+    throw new ProblemError(problem("busy", "shop/orders is held", { retryAfterMs: 1500 }));
+  });
+  app.get("/away", () => {
+    throw new KubeError("unreachable", "nothing listens there");
+  });
+  app.get("/bug", () => {
+    throw new Error("password=canary");
+  });
+  let asked = 0;
+  app.get("/wait", () => {
+    asked += 1;
+    return new Promise(() => {});
+  });
+  const port = await listen(app, "127.0.0.1", 0);
+  closers.push(() => app.close());
+  return { app, port, asked: () => asked };
+};
+
+const clientOf = (port: number) => {
+  const client = makeHttpClient({
+    server: `https://127.0.0.1:${port}`,
+    caFile: file("ca.crt"),
+    clock: systemClock,
+  });
+  closers.push(() => client.close());
+  return client;
+};
+
+/** Everything the server says on a connection of its own to `text`. */
+const said = (socket: Socket): Promise<string> =>
+  new Promise((resolve, reject) => {
+    let answer = "";
+    socket.on("data", (chunk) => (answer += chunk.toString()));
+    socket.on("close", () => resolve(answer));
+    socket.on("error", reject);
+  });
+
+/** `over`: a connection that is there already. */
+const raw = (port: number, text: string, over?: Socket): Promise<string> => {
+  const where = over === undefined ? { host: "127.0.0.1", port } : { host: "127.0.0.1", socket: over };
+  const socket = connectTls({ ...where, ca: authority.cert }, () => socket.write(text));
+  return said(socket);
+};
+
+/** Connections of another address that say nothing. */
+const crowd = async (port: number, size: number): Promise<Socket[]> => {
+  const sockets = Array.from({ length: size }, () =>
+    connectTcp({ port, host: "127.0.0.1", localAddress: "127.0.0.2" }).on("error", () => {}),
+  );
+  closers.push(() => sockets.forEach((socket) => socket.destroy()));
+  await Promise.all(sockets.map((socket) => new Promise((resolve) => socket.once("connect", resolve))));
+  return sockets;
+};
+
+/** Name in the certificate that a new connection is shown. */
+const shownName = (port: number): Promise<string | undefined> =>
+  new Promise((resolve, reject) => {
+    const socket = connectTls({ host: "127.0.0.1", port, ca: authority.cert }, () => {
+      const { CN } = socket.getPeerCertificate().subject;
+      resolve(Array.isArray(CN) ? CN[0] : CN);
+      socket.destroy();
+    });
+    socket.on("error", reject);
+  });
+
+describe("the API server", () => {
+  it("carries the caller's trace id, or one of its own", async () => {
+    const client = clientOf((await serve()).port);
+    const trace = "4bf92f3577b34da6a3ce929d0e0e4736";
+    const send = (traceparent: string) =>
+      client.send({ method: "POST", path: "/echo", body: {}, headers: { traceparent }, timeoutMs: 5000 });
+    expect((await send(`00-${trace}-00f067aa0ba902b7-01`)).body).toMatchObject({ trace });
+    expect((await send("nonsense")).body).toMatchObject({ trace: expect.stringMatching(/^[\da-f]{32}$/) });
+  });
+
+  it("answers problems as RFC 9457 says, with Retry-After", async () => {
+    const answer = await clientOf((await serve()).port).send({
+      method: "GET",
+      path: "/busy",
+      timeoutMs: 5000,
+    });
+    expect(answer.status).toBe(409);
+    expect(answer.headers["content-type"]).toContain("application/problem+json");
+    expect(answer.headers["retry-after"]).toBe("2");
+    expect(problemSchema.safeParse(answer.body).data).toMatchObject({
+      type: "urn:fenceline:problem:busy",
+      code: "busy",
+    });
+  });
+
+  it("never takes an API server that does not answer for a no", async () => {
+    const { port } = await serve();
+    const answer = await clientOf(port).send({ method: "GET", path: "/away", timeoutMs: 5000 });
+    expect(answer).toMatchObject({
+      status: 503,
+      headers: { "retry-after": "1" },
+      body: { code: "store_unavailable", detail: "the API server does not answer: nothing listens there" },
+    });
+  });
+
+  it("says that the outcome is unknown where a handler fails, and tells nobody why but the log", async () => {
+    const answer = await clientOf((await serve()).port).send({
+      method: "GET",
+      path: "/bug",
+      timeoutMs: 5000,
+    });
+    expect(problemSchema.safeParse(answer.body).data?.code).toBe("outcome_unknown");
+    expect(JSON.stringify(answer.body)).not.toContain("canary");
+    expect(lines.join("")).toContain("request failed unexpectedly");
+    expect(lines.join("")).not.toContain("canary");
+  });
+
+  it.each([
+    [
+      "a body that is too large",
+      { "content-type": "application/json" },
+      `"${"x".repeat(2000)}"`,
+      "payload_too_large",
+    ],
+    ["a body that is no JSON", { "content-type": "application/json" }, "{", "invalid_request"],
+    ["an empty body", { "content-type": "application/json" }, "", "invalid_request"],
+    ["a wrong content type", { "content-type": "text/xml" }, "<a/>", "invalid_request"],
+    [
+      "a poisoned prototype",
+      { "content-type": "application/json" },
+      '{"__proto__":{"a":1}}',
+      "invalid_request",
+    ],
+  ])("refuses %s", async (_name, headers, payload, code) => {
+    const { app } = await serve({ body: 1000 });
+    const answer = await app.inject({ method: "POST", url: "/echo", headers, payload });
+    expect(problemSchema.safeParse(answer.json()).data?.code).toBe(code);
+    expect(answer.statusCode).toBe(answer.json().status);
+  });
+
+  it("refuses a method that needs a content type and has none", async () => {
+    const { port } = await serve();
+    const answer = await raw(port, "QUERY /echo HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    expect(answer).toContain("invalid_request");
+  });
+
+  it("refuses an unknown path by name", async () => {
+    const { app } = await serve();
+    const answer = await app.inject({ method: "GET", url: "/v2/nothing?token=x" });
+    expect(answer.json()).toMatchObject({
+      code: "unknown_path",
+      detail: "there is no GET /v2/nothing: check the address",
+    });
+  });
+
+  it("refuses headers that are too large, and what is no HTTP", async () => {
+    const { port } = await serve({ headers: 2048 });
+    const large = await raw(port, `GET /busy HTTP/1.1\r\nHost: x\r\nX: ${"y".repeat(3000)}\r\n\r\n`);
+    expect(large).toContain("payload_too_large");
+    expect(await raw(port, "hello\r\n\r\n")).toMatch(/^HTTP\/1\.1 400[\s\S]*invalid_request/);
+  });
+
+  it("hangs up on a request that does not arrive in time", async () => {
+    const { app, port } = await serve({ requestMs: 50 });
+    expect(app.server.requestTimeout).toBe(50);
+    const answer = await raw(port, "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{");
+    expect(answer).toMatch(/^(HTTP\/1\.1 400|$)/);
+  });
+
+  it("closes in 2 s, whatever others leave unfinished", async () => {
+    const { app, port } = await serve();
+    let open = 0;
+    app.server.on("connection", () => (open += 1));
+    const begun = new Promise<void>((resolve) => app.server.once("request", () => resolve()));
+    const silent = connectTcp(port, "127.0.0.1").on("error", () => {});
+    const endless = connectTls({ host: "127.0.0.1", port, ca: authority.cert }).on("error", () => {});
+    endless.write(
+      "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{",
+    );
+    closers.push(() => void [silent, endless].map((socket) => socket.destroy()));
+    await begun;
+    await expect.poll(() => open).toBe(2);
+    const before = clock.pending();
+    const closed = app.close();
+    await expect.poll(() => clock.pending()).toBe(before + 1);
+    await clock.advance(2000);
+    await closed;
+  });
+
+  it("takes a caller who goes away in the middle of a request for no fault of its own", async () => {
+    const { app, port } = await serve();
+    const begun = new Promise<void>((resolve) => app.server.once("request", () => resolve()));
+    const socket = connectTls({ host: "127.0.0.1", port, ca: authority.cert });
+    const type = "Content-Type: application/json";
+    socket.write(`POST /echo HTTP/1.1\r\nHost: x\r\n${type}\r\nContent-Length: 9\r\n\r\n{`);
+    await begun;
+    socket.destroy();
+    await expect.poll(() => lines.join("")).toContain("went away in the middle of its request");
+    expect(lines.join("")).not.toContain('"level":"error"');
+  });
+
+  it("answers requests that come together on one connection, and cuts off who sends them without end", async () => {
+    const { port, asked } = await serve();
+    const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n`;
+    const few = `${get("/busy")}\r\n`.repeat(3) + `${get("/busy")}Connection: close\r\n\r\n`;
+    for (let round = 0; round < 2; round += 1)
+      expect((await raw(port, few)).match(/HTTP\/1\.1 409/g)).toHaveLength(4);
+    expect(await raw(port, `${get("/wait")}\r\n`.repeat(1000))).toBe("");
+    expect(asked()).toBe(4);
+  });
+
+  it("takes no more connections than its limit, and answers who has few, however many another opens", async () => {
+    const { port } = await serve({ connections: 10 });
+    const early = connectTcp(port, "127.0.0.1");
+    await new Promise((resolve) => early.once("connect", resolve));
+    closers.push(() => void early.destroy());
+    const others = await crowd(port, 40);
+    await expect.poll(() => others.filter(({ closed }) => closed)).toHaveLength(31);
+    const request = "GET /busy HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    expect(await raw(port, request)).toContain("409");
+    expect(await raw(port, request, early)).toContain("409");
+  });
+
+  it("names the address that it cannot have", async () => {
+    const { port } = await serve();
+    const second = await makeApiServer({
+      ...deps,
+      certificate: certificateFiles(file("tls.crt"), file("tls.key")),
+    });
+    closers.push(() => second.close());
+    await expect(listen(second, "127.0.0.1", port)).rejects.toThrow(`cannot listen on 127.0.0.1:${port}`);
+  });
+
+  it("answers at every address, and at those of IPv4 where the machine has no other", async () => {
+    const opsServer = () => {
+      const app = makeOpsServer({ ...deps, ops: { metrics: [], live: [], ready: [] } });
+      closers.push(() => app.close());
+      return app;
+    };
+    const status = async (host: string, port: number) => (await fetch(`http://${host}:${port}/livez`)).status;
+    const port = await listen(opsServer(), "::", 0);
+    for (const host of loopbacks) expect(await status(host, port)).toBe(200);
+    for (const code of ["EAFNOSUPPORT", "EADDRNOTAVAIL"]) {
+      const app = opsServer();
+      vi.spyOn(app, "listen").mockRejectedValueOnce(Object.assign(new Error("no IPv6"), { code }));
+      expect(await status("127.0.0.1", await listen(app, "::", 0))).toBe(200);
+    }
+  });
+});
+
+describe("the certificate", () => {
+  it("is taken up from the files without a restart; a damaged one is logged once and changes nothing", async () => {
+    const { port } = await serve();
+    expect(await shownName(port)).toBe("first");
+
+    await writeFile(file("tls.crt"), "-----BEGIN CERTIFICATE-----\nhalf");
+    for (let round = 0; round < 3; round++) {
+      await clock.advance(pollMs);
+      await expect.poll(() => clock.pending()).toBe(1);
+    }
+    expect(await shownName(port)).toBe("first");
+    expect(lines.filter((line) => line.includes("the old one stays"))).toHaveLength(1);
+
+    await issue("second");
+    await clock.advance(pollMs);
+    await expect.poll(() => shownName(port)).toBe("second");
+    expect(lines.join("")).toContain("certificate reloaded");
+  });
+
+  it("and key must fit: a key of another certificate is refused with both names", async () => {
+    await writeFile(file("tls.key"), makeCertificate({ commonName: "other" }).key);
+    await expect(serve()).rejects.toThrow(/tls\.crt and .*tls\.key are no certificate and key that fit/);
+  });
+
+  it("that is missing is named", async () => {
+    await rm(file("tls.key"));
+    await expect(serve()).rejects.toThrow(/cannot read .*tls\.key/);
+  });
+});
+
+const ops = () => {
+  const ready: Check[] = [];
+  const app = makeOpsServer({
+    ...deps,
+    ops: { metrics: [makeMetrics({ perResource: false }).registry], live: [], ready },
+  });
+  closers.push(() => app.close());
+  return { app, ready };
+};
+
+describe("metrics and health", () => {
+  it("serves the metrics", async () => {
+    const answer = await ops().app.inject("/metrics");
+    expect(answer.headers["content-type"]).toContain("text/plain");
+    expect(answer.body).toContain('fenceline_acquire_total{outcome="granted"} 0');
+  });
+
+  it("answers the kubelet, however many connections others keep open", async () => {
+    const { app } = ops();
+    const port = await listen(app, "127.0.0.1", 0);
+    // It has connected, and many more do before its request is read.
+    const kubelet = connectTcp(port, "127.0.0.1");
+    await new Promise((resolve) => kubelet.once("connect", resolve));
+    await crowd(port, 200);
+    kubelet.write("GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    expect(await said(kubelet)).toContain("200 OK");
+    expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
+  });
+
+  it("is ready only while every check says so, and names those that fail", async () => {
+    const { app, ready } = ops();
+    let fault: string | undefined = "nothing heard for 12 s";
+    ready.push(
+      { name: "coordinator", fault: () => undefined },
+      { name: "watch of leases", fault: () => fault },
+    );
+    const bad = await app.inject("/readyz");
+    expect(bad.statusCode).toBe(503);
+    expect(bad.body).toBe("[-] watch of leases: nothing heard for 12 s\n[+] coordinator\nnot ok\n");
+    expect((await app.inject("/livez")).statusCode).toBe(200);
+    fault = undefined;
+    expect((await app.inject("/readyz")).statusCode).toBe(200);
+  });
+
+  it("takes a check that fails to answer for a failure", async () => {
+    const { app, ready } = ops();
+    ready.push({
+      name: "odd",
+      fault: () => {
+        throw new Error("no idea");
+      },
+    });
+    const answer = await app.inject("/readyz");
+    expect(answer.statusCode).toBe(503);
+    expect(answer.body).toContain("[-] odd: the check itself failed: no idea");
+  });
+});

@@ -1,0 +1,25 @@
+import { readFile } from "node:fs/promises";
+import { parse as parseYaml } from "yaml";
+import type { z } from "zod";
+import { controllerConfig } from "../api/config.ts";
+import { gatewayConfig } from "../api/gateway-config.ts";
+import { parse } from "../api/text.ts";
+import { messageOf } from "../core/message.ts";
+
+/** Reads a configuration; throws one line that names file and field. */
+const readConfig = async <T>(path: string, schema: z.ZodType<T>): Promise<T> => {
+  let value: unknown;
+  try {
+    value = parseYaml(await readFile(path, "utf8")) ?? {};
+  } catch (error) {
+    throw new Error(`cannot read the configuration ${path}: ${messageOf(error).split("\n")[0]}`, {
+      cause: error,
+    });
+  }
+  const parsed = parse(schema, value);
+  if (!parsed.ok) throw new Error(`configuration ${path}: ${parsed.refusal.message}`);
+  return parsed.value;
+};
+
+export const readControllerConfig = (path: string) => readConfig(path, controllerConfig);
+export const readGatewayConfig = (path: string) => readConfig(path, gatewayConfig);

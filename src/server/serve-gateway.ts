@@ -1,0 +1,228 @@
+/** The gateway as a process of its own, put together. */
+import { readFile } from "node:fs/promises";
+import type { FencedResource } from "../api/fenced-resource.ts";
+import type { GatewayConfig } from "../api/gateway-config.ts";
+import { problem } from "../api/problem.ts";
+import { makeAuth } from "../coordinator/auth.ts";
+import { addGateway, type GatewayDeps } from "../gateway/http.ts";
+import { makeUpstreams } from "../gateway/upstream.ts";
+import { makeKubeClient } from "../kube/client.ts";
+import { KubeError } from "../kube/errors.ts";
+import { fencedResourceKind } from "../kube/kinds.ts";
+import { makeReflector } from "../kube/reflector.ts";
+import { watchIn } from "../kube/scoped.ts";
+import { ledgerConnections } from "../ledger/postgres.ts";
+import { type Ledger, OutcomeUnknown } from "../ledger/port.ts";
+import { makeSharingLedger } from "../ledger/sharing.ts";
+import { messageOf } from "../core/message.ts";
+import { machineAuthorities } from "../runtime/tls/authorities.ts";
+import { certificateFiles } from "../runtime/tls/certificate.ts";
+import type { Clock, Random } from "../runtime/clock.ts";
+import { type HttpApp, type HttpsApp, listen, makeApiServer, makeOpsServer } from "../runtime/http/server.ts";
+import { makeLifecycle, type ProcessLike } from "../runtime/lifecycle.ts";
+import { type Logger, makeLogger } from "../runtime/logger.ts";
+import { type GatewayMetrics, makeGatewayMetrics } from "../runtime/metrics.ts";
+import type { ClosableTransport } from "./serve.ts";
+import { centralLogin, makeCentral } from "../token-store/central.ts";
+
+export interface GatewayEnvironment {
+  clock: Clock;
+  random: Random;
+  process: ProcessLike;
+  /** The way to the API server. */
+  transport: ClosableTransport;
+}
+
+export interface ServingGateway {
+  port: number;
+  opsPort: number;
+  /** Ends it in order, and the process with `exit(0)`. */
+  stop(): Promise<void>;
+}
+
+const authorizeBy =
+  (auth: ReturnType<typeof makeAuth>): GatewayDeps["authorize"] =>
+  async (authorization, address, resource, verb) => {
+    try {
+      const who = await auth.authenticate(authorization, address);
+      if ("code" in who) return who;
+      return (await auth.authorize(who, verb, resource)) ?? { user: who.user.username };
+    } catch (error) {
+      if (!(error instanceof KubeError)) throw error;
+      return problem("store_unavailable", `the API server does not answer: ${error.message}`, {
+        retryAfterMs: 1000,
+      });
+    }
+  };
+
+/** How long an end of the process may take, per step. What is on its way is worth most of the grace of a pod. */
+const bounds = { drainMs: 22_000, serversMs: 3_000, restMs: 2_000 };
+/** Requests are served on for this long: until everybody has heard that this replica is not ready. */
+const lastRequestsMs = 3_000;
+/** Beyond the patience with an upstream, so that the caller hears how that ended. */
+const graceMs = 30_000;
+
+/** What every part needs. */
+interface GatewayBase extends GatewayEnvironment {
+  config: GatewayConfig;
+  log: Logger;
+}
+
+/** Callers come over TLS, with all headers for the upstream, and as slowly as they like. */
+const makeApi = ({ config, ...deps }: GatewayBase): Promise<HttpsApp> =>
+  makeApiServer({
+    ...deps,
+    certificate: certificateFiles(config.certificate.certFile, config.certificate.keyFile),
+    limits: {
+      headers: 65_536,
+      headerCount: 0,
+      requestMs: 60_000,
+      idleMs: config.answerSeconds * 1000 + graceMs,
+    },
+  });
+
+const watchResources = ({ config, ...deps }: GatewayBase) =>
+  watchIn(config.watchNamespaces, (namespace) =>
+    makeReflector<FencedResource>({
+      ...deps,
+      namespace,
+      kind: fencedResourceKind,
+      onChange: () => undefined,
+    }),
+  );
+type Resources = ReturnType<typeof watchResources>;
+
+/** A ledger that was never reached is asked again after so long. */
+const reachAgainMs = 5_000;
+
+/** Why no payment can be taken, until the ledger has answered once. Later trouble passes by itself. */
+const watchLedger = (
+  ledger: Ledger,
+  { clock, log }: GatewayBase,
+  ended: AbortSignal,
+): (() => string | undefined) => {
+  let fault: string | undefined = "the ledger was not asked yet";
+  const reach = async (): Promise<void> => {
+    while (fault !== undefined && !ended.aborted)
+      try {
+        // Its schema and our rights are tried with it.
+        await ledger.read({ resource: "", name: "", id: "" });
+        fault = undefined;
+      } catch (error) {
+        const said = messageOf(error instanceof OutcomeUnknown ? error.cause : error);
+        if (said !== fault) log.error({ error: said }, "the ledger cannot be used");
+        fault = said;
+        await clock.sleep(reachAgainMs, ended).catch(() => undefined);
+      }
+  };
+  void reach();
+  return () => fault;
+};
+
+/** Metrics and health, on a port of their own. */
+const makeOps = (
+  deps: GatewayBase,
+  { registry }: GatewayMetrics,
+  resources: Resources,
+  isEnding: () => boolean,
+  ledgerFault: () => string | undefined,
+): HttpApp =>
+  makeOpsServer({
+    ...deps,
+    ops: {
+      metrics: [registry],
+      live: [],
+      ready: [
+        { name: "running", fault: () => (isEnding() ? "shutting down" : undefined) },
+        {
+          name: "fencedresources",
+          fault: () => (resources.healthy() ? undefined : "watch not synced: API server unreachable"),
+        },
+        { name: "ledger", fault: ledgerFault },
+      ],
+    },
+  });
+
+/** The gateway on its ledger, and the ways to its services. */
+const openGateway = async (
+  api: HttpsApp,
+  base: GatewayBase,
+  metrics: GatewayMetrics,
+  resources: Resources,
+) => {
+  const { config, clock, transport } = base;
+  const client = makeKubeClient(transport);
+  const login = centralLogin({ database: config.database, namespace: "" }, client);
+  const central = makeCentral(login, clock, ledgerConnections);
+  const ledger = makeSharingLedger(central, clock);
+  const { upstreamCaFile } = config;
+  const ownCa = upstreamCaFile === undefined ? [] : [await readFile(upstreamCaFile, "utf8")];
+  const upstreams = makeUpstreams({
+    answerMs: config.answerSeconds * 1000,
+    ca: [...machineAuthorities(), ...ownCa],
+  });
+  const gateway = addGateway(api, {
+    ...base,
+    ledger,
+    upstreams,
+    authorize: authorizeBy(makeAuth({ client, clock })),
+    specOf: (resource) => resources.get(resource)?.spec.boundary.gateway,
+    allowed: config.allowedUpstreams,
+    profiles: config.profiles,
+    metrics,
+  });
+  return {
+    ledger,
+    settled: () => gateway.settled(),
+    close: () => Promise.all([upstreams.close(), central.end(), transport.close()]),
+  };
+};
+
+/** Runs until it is stopped. Throws where it cannot even begin. */
+export const serveGateway = async (
+  config: GatewayConfig,
+  environment: GatewayEnvironment,
+): Promise<ServingGateway> => {
+  const { clock, process } = environment;
+  const log = makeLogger({ level: config.logLevel });
+  const base: GatewayBase = { ...environment, config, log };
+  const metrics = makeGatewayMetrics();
+  const lifecycle = makeLifecycle({ clock, log, process });
+  const isEnding = () => lifecycle.stopping.aborted;
+  const resources = watchResources(base);
+  const api = await makeApi(base);
+  // A caller with a kept connection would stay with the one that leaves.
+  api.addHook("onRequest", (_request, { raw }, done) => {
+    if (isEnding()) raw.setHeader("connection", "close");
+    done();
+  });
+  const gateway = await openGateway(api, base, metrics, resources);
+  const ops = makeOps(
+    base,
+    metrics,
+    resources,
+    isEnding,
+    watchLedger(gateway.ledger, base, lifecycle.stopping),
+  );
+
+  const watches = new AbortController();
+  const running = resources.start(watches.signal);
+  lifecycle.onStop("effects", bounds.drainMs, async (signal) => {
+    await clock.sleep(lastRequestsMs, signal);
+    await gateway.settled();
+  });
+  lifecycle.onStop("servers", bounds.serversMs, async () => {
+    await Promise.all([api.close(), ops.close()]);
+  });
+  lifecycle.onStop("connections", bounds.restMs, async () => {
+    watches.abort(new Error("the process is ending"));
+    await running;
+    await gateway.close();
+  });
+
+  const opsPort = await listen(ops, config.ops.host, config.ops.port);
+  await resources.synced();
+  const port = await listen(api, config.listen.host, config.listen.port);
+  log.info({ port, opsPort }, "serving");
+  return { port, opsPort, stop: () => lifecycle.stop(0) };
+};

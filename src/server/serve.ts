@@ -1,0 +1,366 @@
+/** The long-running process: coordinator and controller on one set of watches, put together. */
+import type { ControllerConfig } from "../api/config.ts";
+import { leaderLease } from "../api/names.ts";
+import { makePostgresDriver, type PostgresDriver } from "../boundary/postgres/driver.ts";
+import { makeGatewayDriver } from "../boundary/gateway/boundary.ts";
+import { type BoundaryDriver, makeBoundaries } from "../boundary/registry.ts";
+import { makeController } from "../controller/resource/controller.ts";
+import { releaseForEndedPods } from "../controller/resource/ended-pods.ts";
+import { makeUnservedCount } from "../controller/resource/unserved.ts";
+import { runTasks } from "../controller/task/controller.ts";
+import { makeAuth } from "../coordinator/auth.ts";
+import { makeCoordinator } from "../coordinator/coordinator.ts";
+import { addRoutes } from "../coordinator/http.ts";
+import { makeLeaseCache } from "../coordinator/lease-cache.ts";
+import { makeAcquireRefusalEvents } from "../coordinator/rejection-events.ts";
+import { makeResourceReader, makeStateReader } from "../coordinator/resources.ts";
+import { addTaskRoutes, refuseTasks } from "../coordinator/task-http.ts";
+import { makeTaskResources } from "../coordinator/task-resource.ts";
+import { makeWaiterStatus } from "../coordinator/waiter-status.ts";
+import { makeWaitingEvents } from "../coordinator/wait-events.ts";
+import type { ResourceSpec } from "../core/resource.ts";
+import { makeKubeClient } from "../kube/client.ts";
+import { clusterIdentity } from "../kube/cluster-identity.ts";
+import { makeEventRecorder } from "../kube/events.ts";
+import { makeElection } from "../kube/leader.ts";
+import { makeLeases } from "../kube/leases.ts";
+import type { RequestCount } from "../kube/transport.ts";
+import type { KubeClient, Transport } from "../kube/types.ts";
+import type { Clock, Random } from "../runtime/clock.ts";
+import type { Check } from "../runtime/health.ts";
+import { type HttpsApp, listen, makeApiServer, makeOpsServer } from "../runtime/http/server.ts";
+import { type Lifecycle, makeLifecycle, type ProcessLike } from "../runtime/lifecycle.ts";
+import { makeLogger } from "../runtime/logger.ts";
+import { makeMetrics } from "../runtime/metrics.ts";
+import { type Central, centralLogin, makeCentral } from "../token-store/central.ts";
+import { saveHistory } from "../postgres/statements/history.ts";
+import { makePostgresStore } from "../token-store/postgres.ts";
+import { makeStatusStore } from "../token-store/status.ts";
+import { makeTasks } from "../task-store/tasks.ts";
+import { makeWatches, type WatchDeps, type Watches } from "./watches.ts";
+import { type Certificates, makeCertificates } from "../certificates/certificates.ts";
+import { makeInjectionRefusalEvents } from "../webhook/events.ts";
+import { addInjection } from "../webhook/route.ts";
+
+export interface ServeEnvironment {
+  clock: Clock;
+  random: Random;
+  process: ProcessLike;
+  /** The way to the API server; calls `onRequest` for each request. */
+  connect: (onRequest: (count: RequestCount) => void) => ClosableTransport;
+  /** Name of the pod, else of the host. */
+  hostname: string;
+  /** What stands around the same code where it serves a developer's machine. */
+  local?: {
+    /** Adds to the API, before its own routes. */
+    extend(api: HttpsApp): void;
+    /** Resolves when nothing is on its way that has to end well. */
+    settled(): Promise<void>;
+    /** What stands before the boundaries in PostgreSQL. */
+    boundary(postgres: PostgresDriver): PostgresDriver;
+    /** What stands in for the gateway's ledger where there is no database. */
+    gateway: BoundaryDriver;
+  };
+}
+
+export type ClosableTransport = Transport & { close(): Promise<void> };
+
+export interface Serving {
+  /** Of the API. */
+  port: number;
+  /** Registers what is done after all of its own. */
+  onStop: Lifecycle["onStop"];
+  /** Ends it in order, and the process with `exit(0)`. */
+  stop(): Promise<void>;
+}
+
+/** What every part needs. */
+interface Base extends WatchDeps {
+  client: KubeClient;
+}
+
+/** How long an end of the process may take, per step. The grace of a pod is 30 s. */
+const bounds = { drainMs: 6_000, leadershipMs: 5_000, eventsMs: 2_000, waitersMs: 2_000, serversMs: 5_000 };
+
+/** Renewals are served on for this long, so that holders find another replica in their own time. */
+const lastRenewalsMs = 5_000;
+
+const syncCheck = (name: string, watch: { healthy(): boolean }): Check => ({
+  name,
+  fault: () => (watch.healthy() ? undefined : "watch not synced: API server unreachable"),
+});
+
+/** Where tokens come from: the status of an object, or the installation's own database. */
+const makeStores = ({ config, client, clock, random }: Base, issuer: string) => {
+  const status = makeStatusStore({ client, issuer, clock, random });
+  const central =
+    config.database === undefined ? undefined : makeCentral(centralLogin(config, client), clock);
+  const postgres =
+    central === undefined ? undefined : makePostgresStore({ database: central, issuer, clock, random });
+  return {
+    storeOf: ({ store }: ResourceSpec) => (store === "Status" ? status : postgres),
+    central,
+    end: async () => central?.end(),
+  };
+};
+
+/** Coordinator and controller, over the same watches, stores and boundaries. */
+const makeParts = (
+  base: Base,
+  { issuer, replica, certificates }: Place,
+  local: ServeEnvironment["local"],
+) => {
+  const { config, client, clock } = base;
+  const cache = makeLeaseCache(clock);
+  const watches = makeWatches(base, cache, {
+    changed: (resource) => controller.changed(resource),
+    inNamespace: (namespace) => certificates.changed(namespace),
+    regressed: () => controller.regressed(),
+  });
+  const { resources } = watches;
+  const stores = makeStores(base, issuer);
+  const databases = makePostgresDriver({ ...base, issuer, namespace: config.namespace });
+  const postgres = local?.boundary(databases) ?? databases;
+  const events = makeEventRecorder({ ...base, controller: "fenceline", instance: replica });
+  const shared = {
+    ...base,
+    leases: makeLeases(client),
+    storeOf: stores.storeOf,
+    boundaries: makeBoundaries({
+      PostgreSQL: postgres.driver,
+      Gateway: makeGatewayBoundary(base, issuer, stores.central, local?.gateway),
+    }),
+  };
+  const { central } = stores;
+  const controller = makeController({
+    ...shared,
+    events,
+    issuer,
+    caches: watches,
+    saveHistory:
+      central && ((resource, entries, signal) => central.run(saveHistory(resource, entries), { signal })),
+  });
+  const waiters = makeWaiterStatus({ ...base, replica });
+  const source = { client, watched: resources, namespaces: config.watchNamespaces };
+  const reading = { ...shared, resources: makeResourceReader(source), cache };
+  const coordinator = makeCoordinator(reading, {
+    onWaiting: waiters.note,
+    onWait: makeWaitingEvents({ cache, events, resources }),
+  });
+  const taskResources = makeTaskResources(reading);
+  const tasks = makeTasks({ ...base, events, resources: taskResources });
+  const state = makeStateReader(source, { cache, clock, coordinator });
+  return {
+    cache,
+    watches,
+    stores,
+    postgres,
+    events,
+    shared,
+    controller,
+    waiters,
+    coordinator,
+    state,
+    tasks,
+    taskResources,
+  };
+};
+
+type Parts = ReturnType<typeof makeParts>;
+
+/** Which process this is, of which cluster. */
+interface Place {
+  issuer: string;
+  replica: string;
+  certificates: Certificates;
+}
+
+/** The API that holders call, and the webhook. */
+const addApi = (
+  api: HttpsApp,
+  { config, client, clock, metrics }: Base,
+  { coordinator, state, events, tasks, taskResources, watches: { resources } }: Parts,
+  isEnding: () => boolean,
+): void => {
+  // A caller with a kept connection would stay with the one that leaves.
+  api.addHook("onRequest", async (_request, reply) => {
+    if (isEnding()) reply.header("connection", "close");
+  });
+  const auth = makeAuth({ client, clock });
+  addRoutes(api, { coordinator, auth, onRefused: makeAcquireRefusalEvents(events), state });
+  if (config.tasks)
+    addTaskRoutes(api, { auth, client, tasks, resources: taskResources, namespaces: config.watchNamespaces });
+  else refuseTasks(api);
+  if (config.injection !== undefined)
+    addInjection(api, {
+      settings: config.injection,
+      duration: metrics.webhookDuration,
+      onRefused: makeInjectionRefusalEvents({ resources, events }),
+    });
+};
+
+/** Of resources behind the gateway: their marks stand beside the ledger, in the installation's own database. */
+const makeGatewayBoundary = (
+  { clock, metrics }: Base,
+  issuer: string,
+  database: Central | undefined,
+  standIn: BoundaryDriver = async () => ({
+    kind: "unready",
+    reason: "BoundaryNotSupported",
+    message: "this installation has no database for the gateway's ledger: name one in its configuration",
+  }),
+): BoundaryDriver =>
+  database === undefined
+    ? standIn
+    : makeGatewayDriver({ database, issuer, clock, onEvicted: () => metrics.evictionsTotal.inc() });
+
+/** Metrics and health, on a port of their own. */
+const makeOps = ({ clock, random, log, metrics }: Base, watches: Watches, isEnding: () => boolean) =>
+  makeOpsServer({
+    clock,
+    random,
+    log,
+    ops: {
+      metrics: [metrics.registry],
+      live: [],
+      ready: [
+        { name: "running", fault: () => (isEnding() ? "shutting down" : undefined) },
+        syncCheck("fencedresources", watches.resources),
+        syncCheck("leases", watches.leases),
+        syncCheck("fencedsequences", watches.sequences),
+      ],
+    },
+  });
+
+/** What one replica does for all, for as long as it leads. Returns what ends it. */
+const campaign = (
+  base: Base,
+  { controller, postgres, shared, cache, tasks, taskResources }: Parts,
+  { replica, certificates }: Place,
+): (() => Promise<void>) => {
+  const { config, random } = base;
+  const { watchNamespaces: namespaces } = config;
+  const candidacy = new AbortController();
+  const ended = makeElection({
+    ...base,
+    ref: { namespace: config.namespace, name: leaderLease },
+    identity: `${replica}/${random.uuid()}`,
+    async lead(signal) {
+      // A pod's agent cannot start before its namespace has our CA bundle: publish it once the pod is seen.
+      const onPod = (namespace: string) => certificates.changed(namespace);
+      await Promise.all([
+        controller.run(signal),
+        certificates.run(signal),
+        postgres.watch((resource) => controller.boundaryChanged(resource), signal),
+        releaseForEndedPods({ ...shared, namespaces, onPod }, signal),
+        config.tasks &&
+          runTasks({ ...shared, namespaces, tasks, observed: cache, resources: taskResources }, signal),
+      ]);
+    },
+  }).run(candidacy.signal);
+  return async () => {
+    candidacy.abort(new Error("the process is ending"));
+    await ended;
+  };
+};
+
+const startWatches = (watches: Watches) => {
+  const all = Object.values(watches);
+  const watching = new AbortController();
+  const running = all.map((watch) => watch.start(watching.signal));
+  return {
+    synced: () => Promise.all(all.map((watch) => watch.synced())),
+    async end() {
+      watching.abort(new Error("the process is ending"));
+      await Promise.all(running);
+    },
+  };
+};
+
+interface LastSteps {
+  lastRenewals: (signal: AbortSignal) => Promise<void> | undefined;
+  resign: () => Promise<void>;
+  closeServers: () => Promise<unknown>;
+  closeConnections: () => Promise<void>;
+}
+
+/** Nothing is granted any more, then others may lead, then what was said is written down, then all is closed. */
+const endInOrder = (
+  lifecycle: Lifecycle,
+  { coordinator, events, waiters }: Parts,
+  { lastRenewals, resign, closeServers, closeConnections }: LastSteps,
+): void => {
+  lifecycle.onStop("drain", bounds.drainMs, async (signal) => {
+    coordinator.drain();
+    await lastRenewals(signal)?.catch(() => {});
+  });
+  lifecycle.onStop("leadership", bounds.leadershipMs, resign);
+  lifecycle.onStop("events", bounds.eventsMs, (signal) => events.flush(signal));
+  lifecycle.onStop("waiters", bounds.waitersMs, (signal) => waiters.clear(signal));
+  lifecycle.onStop("servers", bounds.serversMs, async () => void (await closeServers()));
+  lifecycle.onStop("watches", bounds.serversMs, closeConnections);
+};
+
+/** Runs until it is stopped. Throws one line where it cannot even begin. */
+export const serve = async (config: ControllerConfig, environment: ServeEnvironment): Promise<Serving> => {
+  const { clock, random, local } = environment;
+  const log = makeLogger({ level: config.logLevel });
+  const unservedOf = makeUnservedCount(clock);
+  const metrics = makeMetrics({
+    perResource: config.metricsPerResource,
+    resources: () => parts.watches.resources.list(),
+    unserved: () => unservedOf(parts.watches.resources.list()),
+  });
+  const transport = environment.connect(({ verb, resource, code }) =>
+    metrics.kubeRequestsTotal.inc({ verb, resource, code }),
+  );
+  const client = makeKubeClient(transport);
+  const base: Base = { config, clock, random, log, metrics, transport, client };
+
+  const certificates = makeCertificates({
+    ...base,
+    resources: { list: () => parts.watches.resources.list() },
+  });
+  await certificates.prepare();
+  const api = await makeApiServer({
+    clock,
+    random,
+    log,
+    certificate: certificates.source,
+    onCertificate: (until) => metrics.certificateExpiry.set(Number(until / 1_000_000n)),
+  });
+  const place = {
+    issuer: await clusterIdentity(client),
+    replica: config.replica ?? environment.hostname,
+    certificates,
+  };
+  const lifecycle = makeLifecycle({ clock, log, process: environment.process });
+  const parts = makeParts(base, place, local);
+  const isEnding = () => lifecycle.stopping.aborted;
+  local?.extend(api);
+  addApi(api, base, parts, isEnding);
+  const ops = makeOps(base, parts.watches, isEnding);
+  const watching = startWatches(parts.watches);
+  endInOrder(lifecycle, parts, {
+    // On a developer's machine nobody else could serve them.
+    lastRenewals: (signal) => (local === undefined ? clock.sleep(lastRenewalsMs, signal) : local.settled()),
+    resign: campaign(base, parts, place),
+    closeServers: () => Promise.all([api.close(), ops.close()]),
+    async closeConnections() {
+      await watching.end();
+      parts.postgres.end();
+      await parts.stores.end();
+      await transport.close();
+    },
+  });
+
+  const opsPort = await listen(ops, config.ops.host, config.ops.port);
+  await watching.synced();
+  const port = await listen(api, config.listen.host, config.listen.port);
+  log.info({ port, opsPort, replica: place.replica, issuer: place.issuer }, "serving");
+  return {
+    port,
+    onStop: (...step) => lifecycle.onStop(...step),
+    stop: () => lifecycle.stop(0),
+  };
+};

@@ -1,0 +1,83 @@
+/** The watches that coordinator and controller share: FencedResources, their sequences and their Leases. */
+import type { ControllerConfig } from "../api/config.ts";
+import type { FencedResource } from "../api/fenced-resource.ts";
+import type { FencedSequence } from "../api/fenced-sequence.ts";
+import type { LeaseObject } from "../api/lease.ts";
+import { resourceLabel } from "../api/names.ts";
+import type { LeaseCache } from "../coordinator/lease-cache.ts";
+import { fencedResourceKind, fencedSequenceKind, leaseKind } from "../kube/kinds.ts";
+import { keyOf, readLease, resourceOfLease } from "../kube/leases.ts";
+import { makeReflector } from "../kube/reflector.ts";
+import { watchIn } from "../kube/scoped.ts";
+import type { Transport } from "../kube/types.ts";
+import type { RuntimeDeps } from "../runtime/deps.ts";
+import type { Metrics } from "../runtime/metrics.ts";
+
+export interface WatchDeps extends RuntimeDeps {
+  config: ControllerConfig;
+  metrics: Metrics;
+  transport: Transport;
+}
+
+interface Listeners {
+  /** A resource, its Lease or its sequence is in another state. */
+  changed(resource: `${string}/${string}`): void;
+  /** There is a FencedResource in this namespace. */
+  inNamespace(namespace: string): void;
+  /** The API server's history went back. */
+  regressed(): void;
+}
+
+export const makeWatches = (
+  { config, transport, clock, random, log, metrics }: WatchDeps,
+  cache: LeaseCache,
+  on: Listeners,
+) => {
+  const watched = { transport, clock, random, log };
+  const resources = watchIn(config.watchNamespaces, (namespace) =>
+    makeReflector<FencedResource>({
+      ...watched,
+      namespace,
+      kind: fencedResourceKind,
+      onChange({ object }) {
+        on.changed(keyOf(object.metadata));
+        on.inNamespace(object.metadata.namespace ?? "");
+      },
+    }),
+  );
+  const sequences = makeReflector<FencedSequence>({
+    ...watched,
+    kind: fencedSequenceKind,
+    onChange({ object }) {
+      const [namespace = "", name = ""] = object.spec.resource.split("/");
+      on.changed(keyOf({ namespace, name }));
+    },
+  });
+  const leases = watchIn(config.watchNamespaces, (namespace) =>
+    makeReflector<LeaseObject>({
+      ...watched,
+      namespace,
+      kind: leaseKind,
+      labelSelector: resourceLabel,
+      onChange({ type, object }) {
+        const resource = resourceOfLease(object);
+        if (resource === undefined) return;
+        if (type === "deleted") cache.drop(resource, object.metadata.uid);
+        else cache.put(resource, readLease(object, resource));
+        on.changed(keyOf(resource));
+      },
+      onInterrupted() {
+        metrics.watchRestartsTotal.inc();
+        cache.interrupted(namespace);
+      },
+      onResumed: () => cache.resumed(namespace),
+      onRegressed() {
+        cache.regressed();
+        on.regressed();
+      },
+    }),
+  );
+  return { resources, sequences, leases };
+};
+
+export type Watches = ReturnType<typeof makeWatches>;

@@ -1,0 +1,167 @@
+/** A task as the API server keeps it, and as src/core decides about it. */
+import { codeOfCondition, splitCode, withCode } from "../api/checks.ts";
+import type { Condition } from "../api/crd.ts";
+import type { FencedTaskStatus } from "../api/fenced-task.ts";
+import type { taskConditionTypes } from "../api/names.ts";
+import type { HolderId } from "../core/lease.ts";
+import { hasEnded, isWorking, newTask, type Task, type TaskAttempt } from "../core/task.ts";
+import type { WallTime } from "../core/time.ts";
+import { parseToken, type Token } from "../core/token.ts";
+import { formatMicroTime, parseTime } from "../runtime/microtime.ts";
+
+const tokenOf = (text: string): Token => {
+  const token = parseToken(text);
+  if (token === undefined) throw new Error(`status: ${text} is no token`);
+  return token;
+};
+
+/** Without fractions, as Kubernetes writes times that people read. */
+const formatSecond = (time: WallTime): string => formatMicroTime(time).replace(/\.\d+Z$/, "Z");
+
+const readAttempt = (from: FencedTaskStatus["attempts"][number]): TaskAttempt => ({
+  id: from.attemptId,
+  start: parseTime(from.start),
+  held:
+    from.ownerId === undefined || from.token === undefined
+      ? undefined
+      : { owner: from.ownerId as HolderId, name: from.ownerName, token: tokenOf(from.token) },
+  end:
+    from.end === undefined || from.outcome === undefined
+      ? undefined
+      : {
+          outcome: from.outcome,
+          reason: from.reason ?? "",
+          openEffects: from.openEffects,
+          time: parseTime(from.end),
+        },
+  checks: from.checks,
+  refusals: from.refusals,
+});
+
+export const readTask = (status: FencedTaskStatus | undefined): Task => {
+  if (status === undefined) return newTask;
+  const { state, reason, failures, attemptsStarted, refusals, checkpoint, decision } = status;
+  const refused = status.conditions?.find((condition) => condition.status === "False");
+  return {
+    state,
+    reason,
+    refusal: refused && splitCode(refused.message).message,
+    generation: tokenOf(status.generation),
+    leaseEnds: status.leaseExpiresAt === undefined ? undefined : parseTime(status.leaseExpiresAt),
+    begunAfter: tokenOf(status.begunAfter),
+    failures,
+    attemptsStarted,
+    attempts: status.attempts.map(readAttempt),
+    checkpoint: checkpoint && {
+      sequence: Number(checkpoint.sequence),
+      value: checkpoint.value,
+      token: tokenOf(checkpoint.token),
+    },
+    refusals,
+    decision: decision && {
+      ...decision,
+      time: parseTime(decision.time),
+      generation: tokenOf(decision.generation),
+    },
+  };
+};
+
+const writeAttempt = ({
+  id,
+  start,
+  held,
+  end,
+  checks,
+  refusals,
+}: TaskAttempt): FencedTaskStatus["attempts"][number] => ({
+  attemptId: id,
+  ...(held && { ownerId: held.owner, token: String(held.token) }),
+  ...(held?.name !== undefined && { ownerName: held.name }),
+  start: formatSecond(start),
+  ...(end && { end: formatSecond(end.time), outcome: end.outcome, reason: end.reason }),
+  checks,
+  refusals,
+  openEffects: end?.openEffects ?? 0,
+});
+
+const messages: Record<(typeof taskConditionTypes)[number], string> = {
+  Complete: "the work is done, under the newest token",
+  Failed: "no further attempt is made: fenceline tasks retry begins anew",
+  NeedsReconciliation: withCode(
+    codeOfCondition("NeedsReconciliation"),
+    "nobody knows what became of some of its work: look, then say so with fenceline effects reconcile or fenceline tasks reconcile",
+  ),
+};
+
+type TaskCondition = Pick<Condition, "type" | "status" | "message">;
+
+const isTrue = (type: (typeof taskConditionTypes)[number]): TaskCondition => ({
+  type,
+  status: "True",
+  message: messages[type],
+});
+
+/** One that is not there says the same as `False`, which is written only where it has something to tell. */
+const conditionOf = ({ state, refusal }: Task): TaskCondition | undefined => {
+  if (state === "Succeeded") return isTrue("Complete");
+  if (state === "Failed" || state === "NeedsReconciliation") return isTrue(state);
+  return refusal === undefined
+    ? undefined
+    : { type: "Complete", status: "False", message: withCode(codeOfCondition("Complete"), refusal) };
+};
+
+const writeConditions = (task: Task, before: readonly Condition[] = [], now: WallTime): Condition[] => {
+  const condition = conditionOf(task);
+  if (condition === undefined) return [];
+  const same = before.find((each) => each.type === condition.type && each.reason === task.reason);
+  return [
+    {
+      ...condition,
+      reason: task.reason,
+      lastTransitionTime: same?.lastTransitionTime ?? formatSecond(now),
+    },
+  ];
+};
+
+/** The attempt that counts, while it does. */
+export const currentAttempt = (task: Task): TaskAttempt | undefined =>
+  isWorking(task) || hasEnded(task)
+    ? task.attempts.findLast(({ held }) => held?.token === task.generation)
+    : undefined;
+
+export const writeTask = (
+  task: Task,
+  before: FencedTaskStatus | undefined,
+  now: WallTime,
+): FencedTaskStatus => {
+  const { state, reason, failures, attemptsStarted, refusals, checkpoint, decision, leaseEnds } = task;
+  const current = currentAttempt(task);
+  return {
+    state,
+    reason,
+    generation: String(task.generation),
+    ...(current && { attemptId: current.id }),
+    ...(current?.held && { ownerId: current.held.owner }),
+    ...(isWorking(task) && leaseEnds !== undefined && { leaseExpiresAt: formatSecond(leaseEnds) }),
+    begunAfter: String(task.begunAfter),
+    failures,
+    attemptsStarted,
+    refusals,
+    ...(checkpoint && {
+      checkpoint: {
+        sequence: String(checkpoint.sequence),
+        value: checkpoint.value,
+        token: String(checkpoint.token),
+      },
+    }),
+    attempts: task.attempts.map(writeAttempt),
+    ...(decision && {
+      decision: {
+        ...decision,
+        time: formatSecond(decision.time),
+        generation: String(decision.generation),
+      },
+    }),
+    conditions: writeConditions(task, before?.conditions, now),
+  };
+};

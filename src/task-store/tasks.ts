@@ -1,0 +1,131 @@
+/**
+ * The one way to change a task, for coordinator and controller alike: read fresh, decide by src/core, write on condition
+ * that nothing else was written. So no clean-up from an old snapshot undoes an end. What changed is told by events and
+ * metrics, once.
+ */
+import { isDeepStrictEqual } from "node:util";
+import type { FencedTask, FencedTaskStatus } from "../api/fenced-task.ts";
+import { apiVersion } from "../api/names.ts";
+import { hasEnded, isWorking, stepTask, type Task, type TaskMessage } from "../core/task.ts";
+import { errorOf } from "../core/message.ts";
+import type { WallTime } from "../core/time.ts";
+import type { Token } from "../core/token.ts";
+import type { EventRecorder } from "../kube/events.ts";
+import { fencedTaskKind } from "../kube/kinds.ts";
+import type { KubeClient, Ref } from "../kube/types.ts";
+import type { Clock } from "../runtime/clock.ts";
+import type { Logger } from "../runtime/logger.ts";
+import type { Metrics } from "../runtime/metrics.ts";
+import { taskEvents } from "./events.ts";
+import { readTask, writeTask } from "./record.ts";
+
+export type TaskAnswer =
+  /** It stands so now: by this message, or since it was sent before. */
+  | { outcome: "accepted"; changed: boolean; task: Task; object: FencedTask }
+  | { outcome: "stale" | "refused"; task: Task; object: FencedTask }
+  | { outcome: "absent" }
+  /** Nothing is known to have been written; the same message may be sent again. */
+  | { outcome: "unavailable"; message: string };
+
+export interface Tasks {
+  send(ref: Required<Ref>, message: TaskMessage, signal?: AbortSignal): Promise<TaskAnswer>;
+}
+
+export interface TasksDeps {
+  client: Pick<KubeClient, "get" | "updateStatus">;
+  clock: Clock;
+  events: Pick<EventRecorder, "record">;
+  metrics: Pick<Metrics, "taskEffects" | "taskRecovery" | "taskRefusalsTotal" | "taskResultsTotal">;
+  resources: {
+    /** How many effects outside were done under these tokens; undefined where nobody keeps them. */
+    adoptedEffects(resource: Required<Ref>, tokens: readonly Token[]): Promise<number | undefined>;
+  };
+  log: Logger;
+}
+
+/** Each try after the first follows somebody else's write, or one whose answer was lost. */
+const mostTries = 10;
+
+/** When the attempt before ended that lost its place, where another one has begun by this change. */
+const lostAt = (before: Task, after: Task): WallTime | undefined => {
+  const last = before.attempts.findLast(({ held }) => held !== undefined);
+  const isBegun = isWorking(after) && after.generation !== before.generation;
+  return isBegun && last?.end?.outcome === "Moved" ? last.end.time : undefined;
+};
+
+export const makeTasks = ({ client, clock, events, metrics, resources, log }: TasksDeps): Tasks => {
+  /** What attempts before found done, and what later ones did, is one account. */
+  const countEffects = async ({ metadata, spec }: FencedTask, { attempts, begunAfter }: Task) => {
+    const tokens = attempts.flatMap(({ held }) =>
+      held !== undefined && held.token > begunAfter ? [held.token] : [],
+    );
+    const { namespace, name } = metadata;
+    try {
+      const adopted = await resources.adoptedEffects({ namespace, name: spec.resource }, tokens);
+      if (adopted !== undefined) metrics.taskEffects.observe(adopted);
+    } catch (error) {
+      log.warn(
+        { task: `${namespace}/${name}`, error: errorOf(error) },
+        "the effects of a task are not counted",
+      );
+    }
+  };
+
+  const report = (object: FencedTask, before: Task, after: Task, now: WallTime): void => {
+    const { metadata } = object;
+    const { namespace, name, uid } = metadata;
+    for (const event of taskEvents(before, after))
+      events.record({ regarding: { apiVersion, kind: "FencedTask", namespace, name, uid }, ...event });
+    metrics.taskRefusalsTotal.inc(after.refusals - before.refusals);
+    if (after.state !== before.state && hasEnded(after)) metrics.taskResultsTotal.inc({ state: after.state });
+    if (after.state !== before.state && (after.state === "Succeeded" || after.state === "Failed"))
+      void countEffects(object, after);
+    const lost = lostAt(before, after);
+    if (lost !== undefined) metrics.taskRecovery.observe(Math.max(0, Number(now - lost) / 1_000_000));
+  };
+
+  return {
+    async send(ref, message, signal) {
+      let why = "";
+      /** Written, perhaps: the answer was lost. */
+      let tried: { status: FencedTaskStatus; answer: (object: FencedTask) => TaskAnswer } | undefined;
+      for (let tries = 0; tries < mostTries; tries += 1) {
+        const read = await client.get(fencedTaskKind, ref, signal);
+        if (read.outcome === "absent") return read;
+        const { object } = read;
+        if (tried !== undefined && isDeepStrictEqual(object.status, tried.status))
+          return tried.answer(object);
+        const task = readTask(object.status);
+        const now = clock.wall();
+        const step = stepTask(task, message, now);
+        if (step.outcome === "unchanged") return { outcome: "accepted", changed: false, task, object };
+        if (step.outcome === "refused") return { outcome: "refused", task, object };
+        const status = writeTask(step.task, object.status, now);
+        const answer = (stored: FencedTask): TaskAnswer => {
+          report(stored, task, step.task, now);
+          return step.outcome === "stale"
+            ? { outcome: "stale", task: step.task, object: stored }
+            : { outcome: "accepted", changed: true, task: step.task, object: stored };
+        };
+        const written = await client.updateStatus(fencedTaskKind, { ...object, status }, signal);
+        tried = undefined;
+        switch (written.outcome) {
+          case "ok":
+            return answer(written.object);
+          case "unknown":
+            tried = { status, answer };
+            why = written.message;
+            break;
+          case "conflict":
+            why = written.message;
+            break;
+          case "gone":
+            return { outcome: "absent" };
+          default:
+            return { outcome: "unavailable", message: written.message };
+        }
+      }
+      return { outcome: "unavailable", message: `changed by others ${mostTries} times meanwhile: ${why}` };
+    },
+  };
+};

@@ -1,0 +1,140 @@
+/** Reads what a pod asks for by its annotations and labels. */
+import {
+  AgentConfigError,
+  type LossAction,
+  lossActions,
+  readResources,
+  subdomain,
+  type Wait,
+  waits,
+} from "../api/agent-config.ts";
+import {
+  cpuMessage,
+  memoryMessage,
+  podAnnotations,
+  type PodToInject,
+  readCpu,
+  readMemory,
+  shapes,
+  waitTimeoutMax,
+} from "../api/injection.ts";
+import { taskNameMax } from "../api/fenced-task.ts";
+import { group, jobNameLabel, taskLabel } from "../api/names.ts";
+import { shown } from "../api/text.ts";
+import type { InjectionSettings, PodOptions } from "./patch-parts.ts";
+
+/** Thrown with one line that says what is wrong with the pod, and what to do. */
+export class InjectionRefused extends Error {}
+
+const known: readonly string[] = Object.values(podAnnotations);
+
+/** Annotations of our group. */
+const oursOf = (annotations: Readonly<Record<string, unknown>>): Record<string, string> => {
+  const notes: Record<string, string> = {};
+  for (const [key, value] of Object.entries(annotations)) {
+    if (!key.startsWith(`${group}/`)) continue;
+    if (!known.includes(key))
+      throw new InjectionRefused(
+        `there is no annotation ${shown(key)}: give ${known.join(", ")}, or remove it`,
+      );
+    if (typeof value !== "string") throw new InjectionRefused(`${key} is no text: put it in quotes`);
+    notes[key] = value;
+  }
+  return notes;
+};
+
+const readTask = (
+  labels: Readonly<Record<string, unknown>>,
+  resources: readonly string[],
+  wait: Wait,
+): PodOptions["task"] => {
+  const { [taskLabel]: given, [jobNameLabel]: job } = labels;
+  if (given === undefined) return undefined;
+  const name = typeof given === "string" ? given : "";
+  if (name.length > taskNameMax || !subdomain.test(name))
+    throw new InjectionRefused(
+      `the label ${taskLabel} is "${shown(name)}": give the name of a FencedTask, or remove it`,
+    );
+  if (resources.length > 1)
+    throw new InjectionRefused(
+      `an attempt at a FencedTask holds the one resource of the task, and ${podAnnotations.resources} names ${resources.length}: leave that one, or remove the label ${taskLabel}`,
+    );
+  if (wait === "Start")
+    throw new InjectionRefused(
+      `an attempt at a FencedTask is begun before its app starts: remove ${podAnnotations.wait}: Start, or the label ${taskLabel}`,
+    );
+  return { name, attempt: typeof job === "string" ? job : undefined };
+};
+
+/** What labels and annotations say; throws {@link InjectionRefused} for what cannot be meant. */
+export const readPodOptions = (
+  { annotations, labels }: PodToInject["metadata"],
+  settings: InjectionSettings,
+): PodOptions => {
+  const notes = oursOf(annotations ?? {});
+  const oneOf = <T extends string>(key: string, words: readonly T[], otherwise: T): T => {
+    const value = notes[key] ?? otherwise;
+    const found = words.find((word) => word === value);
+    if (found === undefined)
+      throw new InjectionRefused(`${key} is ${shown(value)}: give ${words.join(" or ")}`);
+    return found;
+  };
+  const quantity = (
+    key: string,
+    read: (text: string) => number | undefined,
+    say: string,
+    otherwise: number,
+  ) => {
+    const text = notes[key];
+    if (text === undefined) return otherwise;
+    const value = read(text);
+    if (value === undefined) throw new InjectionRefused(`${key} is ${shown(text)}: ${say}`);
+    return value;
+  };
+
+  const named = notes[podAnnotations.resources];
+  if (named === undefined)
+    throw new InjectionRefused(
+      `the annotation ${podAnnotations.resources} is missing: name the FencedResources that the pod needs, comma-separated`,
+    );
+  const wait = oneOf<Wait>(podAnnotations.wait, waits, "Block");
+  const timeout = notes[podAnnotations.waitTimeout];
+  const waitTimeout = timeout !== undefined && shapes.seconds.test(timeout) ? Number(timeout) : undefined;
+  if (timeout !== undefined) {
+    if (waitTimeout === undefined || waitTimeout > waitTimeoutMax)
+      throw new InjectionRefused(
+        `${podAnnotations.waitTimeout} is ${shown(timeout)}: give whole seconds from 1 to ${waitTimeoutMax}`,
+      );
+    if (wait !== "Block")
+      throw new InjectionRefused(
+        `${podAnnotations.waitTimeout} goes with ${podAnnotations.wait}: Block, and this pod has ${wait}: remove one of them`,
+      );
+  }
+  const containers = notes[podAnnotations.containers]
+    ?.split(",")
+    .map((name) => name.trim())
+    .filter((name) => name !== "");
+  if (containers?.length === 0)
+    throw new InjectionRefused(`${podAnnotations.containers} names no container: name one, or remove it`);
+  const resources = resourcesOf(named);
+  return {
+    resources,
+    wait,
+    waitTimeout,
+    task: readTask(labels ?? {}, resources, wait),
+    onLoss: oneOf<LossAction>(podAnnotations.onLoss, lossActions, "Terminate"),
+    containers: containers === undefined ? undefined : new Set(containers),
+    cpu: quantity(podAnnotations.agentCpu, readCpu, cpuMessage, settings.cpu),
+    memory: quantity(podAnnotations.agentMemory, readMemory, memoryMessage, settings.memory),
+  };
+};
+
+const resourcesOf = (text: string): string[] => {
+  try {
+    return readResources(text);
+  } catch (error) {
+    if (error instanceof AgentConfigError)
+      throw new InjectionRefused(`${podAnnotations.resources}: ${shown(error.message, 200)}`);
+    throw error;
+  }
+};

@@ -1,0 +1,116 @@
+import { beforeAll, expect, test } from "vitest";
+import { parseFencedTask } from "../../../src/api/fenced-task.ts";
+import type { HolderId } from "../../../src/core/lease.ts";
+import { newTask, stepTask, type TaskMessage } from "../../../src/core/task.ts";
+import { wallTime } from "../../../src/core/time.ts";
+import type { Token } from "../../../src/core/token.ts";
+import { writeTask } from "../../../src/task-store/record.ts";
+import { sharedCluster } from "../../harness/local-cluster/shared.ts";
+import { enforced, person } from "../policies/support.ts";
+import { kubectlWith, patchStatus, refusal } from "./support.ts";
+
+const cluster = sharedCluster();
+let ns: string;
+
+beforeAll(async () => {
+  await enforced(cluster);
+  ns = await cluster.namespace("shop");
+});
+
+const create = (name: string, spec: object, as: readonly string[] = []) =>
+  kubectlWith(cluster, ["create", "-f", "-", ...as], {
+    apiVersion: "fenceline.dev/v1alpha1",
+    kind: "FencedTask",
+    metadata: { name, namespace: ns },
+    spec,
+  });
+
+const jobTemplate = {
+  metadata: { labels: { team: "data" } },
+  spec: { template: { spec: { containers: [{ name: "app", image: "import:1" }] } } },
+};
+
+test("a resource is enough, and a template stays as it was given", async () => {
+  await create("short", { resource: "orders" });
+  await create("whole", { resource: "orders", jobTemplate });
+  const read = async (name: string) =>
+    parseFencedTask(JSON.parse(await cluster.kubectl(["get", "ft", name, "-n", ns, "-o", "json"]))).spec;
+  expect(await read("short")).toEqual({
+    resource: "orders",
+    maxAttempts: 3,
+    backoffSeconds: 10,
+    resume: "FromCheckpoint",
+    suspend: false,
+  });
+  expect((await read("whole")).jobTemplate).toEqual(jobTemplate);
+});
+
+test("kubectl shows both rivals, and waits for the end", async () => {
+  const now = wallTime(1_766_000_000_000_000n);
+  const leaseEnds = wallTime(now + 15_000_000n);
+  const attempt = (token: bigint) => ({ id: `told-${token}`, token: token as Token, openEffects: 0 });
+  const owner = (token: bigint): HolderId => `pod:${token}/a`;
+  const how = { newRun: false, fromStart: false, working: true, leaseEnds };
+  const begun = (token: bigint): TaskMessage => {
+    const held = { owner: owner(token), name: `worker-${token}` };
+    return { kind: "begun", ...attempt(token), ...held, ...how };
+  };
+  const ended = (token: bigint): TaskMessage => {
+    const end = { outcome: "Succeeded", reason: "Completed", maxAttempts: 3 } as const;
+    return { kind: "ended", ...attempt(token), speaker: { owner: owner(token), holds: true }, ...end };
+  };
+  let task = newTask;
+  const tell = async (...messages: TaskMessage[]) => {
+    for (const message of messages) {
+      const step = stepTask(task, message, now);
+      if ("task" in step) task = step.task;
+    }
+    await patchStatus(cluster, ["ft", "told", "-n", ns], writeTask(task, undefined, now));
+  };
+  await create("told", { resource: "orders" });
+  await tell(begun(1n), begun(2n), ended(1n));
+  const table = await cluster.kubectl(["get", "ft", "told", "-n", ns, "-o", "wide"]);
+  const [head, row] = table.split("\n").map((line) => line.trim().split(/ {2,}/));
+  expect(head?.slice(5)).toEqual(["GENERATION", "ATTEMPT", "OWNER", "LEASE UNTIL AT LEAST"]);
+  expect(row?.slice(0, 4)).toEqual(["told", "Running", "Working", "2"]);
+  expect(row?.slice(5)).toEqual(["2", "told-2", "pod:2/a", "2025-12-17T19:33:35Z"]);
+  await tell(ended(2n));
+  await cluster.kubectl(["wait", "ft/told", "-n", ns, "--for=condition=Complete", "--timeout=10s"]);
+  const told = await cluster.kubectl(["describe", "ft", "told", "-n", ns]);
+  expect(told).toMatch(/told-1[^]*Outcome: +Moved[^]*worker-1[^]*Reason: +Superseded\n +Refusals: +1\n/);
+  expect(told).toMatch(/told-2[^]*Outcome: +Succeeded[^]*worker-2/);
+});
+
+test.each<[string, string, object, string]>([
+  ["no resource", "a", {}, "spec.resource: Required value"],
+  ["a resource that cannot be", "a", { resource: "Orders" }, "spec.resource in body should match"],
+  ["no attempt at all", "a", { resource: "orders", maxAttempts: 0 }, "spec.maxAttempts"],
+  ["a name too long for its Jobs", "a".repeat(53), { resource: "orders" }, "give at most 52 characters"],
+])("refused: %s", async (_what, name, spec, message) => {
+  expect(await refusal(create(name, spec))).toContain(message);
+});
+
+test("another resource is another task", async () => {
+  await create("moves", { resource: "orders" });
+  const patch = ["patch", "ft", "moves", "-n", ns, "--type=merge", "-p", '{"spec":{"resource":"others"}}'];
+  expect(await refusal(cluster.kubectl(patch))).toContain("make a new FencedTask for another resource");
+});
+
+test("whoever says what its Jobs run must be allowed to create Jobs", async () => {
+  const verbs = ["get", "create", "patch"];
+  const tasks = { apiGroups: ["fenceline.dev"], resources: ["fencedtasks"], verbs };
+  const bob = await person(cluster, ns, "bob", [tasks]);
+  const carol = await person(cluster, ns, "carol", [
+    tasks,
+    { apiGroups: ["batch"], resources: ["jobs"], verbs: ["create"] },
+  ]);
+  const denied = `bob-of-${ns} may not create Jobs in ${ns}`;
+  await create("bobs", { resource: "orders" }, bob);
+  expect(await refusal(create("carols", { resource: "orders", jobTemplate }, bob))).toContain(denied);
+  await create("carols", { resource: "orders", jobTemplate }, carol);
+  const patch = (name: string, spec: object) =>
+    cluster.kubectl(["patch", "ft", name, "-n", ns, "--type=merge", "-p", JSON.stringify({ spec }), ...bob]);
+  expect(await refusal(patch("bobs", { jobTemplate }))).toContain(denied);
+  expect(await refusal(patch("carols", { jobTemplate: { spec: { suspend: true } } }))).toContain(denied);
+  await patch("carols", { suspend: true });
+});

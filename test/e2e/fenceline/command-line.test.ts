@@ -1,0 +1,37 @@
+/** Commands to the coordinator from a machine outside of the cluster, by a kubeconfig alone. */
+import { test } from "vitest";
+import { sharedNodes } from "../../harness/local-cluster/shared.ts";
+import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
+import { cli } from "../../unit/cli/in-process.ts";
+
+const lab = sharedNodes();
+const { openShop } = sharedInstallation(lab);
+
+test("an operator takes a resource away from a pod, and a command here has it next", async ({ expect }) => {
+  const shop = await openShop({ durationSeconds: 60, renewIntervalSeconds: 5 });
+  await shop.job("import");
+  expect(await shop.writes("import")).toBe("1");
+  await shop.kubectl("create", "serviceaccount", "operator");
+  const account = `--serviceaccount=${shop.namespace}:operator`;
+  await shop.kubectl("create", "rolebinding", "operator", "--clusterrole=admin", account);
+  const cluster = ["--kubeconfig", lab.kubeconfig, "--context", lab.context];
+  const flags = [...cluster, "--service-account", "operator"];
+  const { metadata } = await shop.pod("import");
+  const taken = await cli(["release", shop.resource, "--force", "--reason", "the node is gone", ...flags]);
+  expect(taken).toEqual({
+    code: 0,
+    stdout: `${shop.resource}: taken away from ${metadata.name} (token 1)\n`,
+    stderr: "",
+  });
+  const running = cli(["exec", "--resource", shop.resource, ...flags, "--", "sleep", "12"], { process });
+  const state = async () => (await cli(["get", shop.resource, "-o", "json", ...cluster])).stdout;
+  await expect.poll(state, { timeout: 30_000 }).toContain('"highestToken": "2"');
+  // The pods that it speaks to go away, and others come.
+  const pods = ["pods", "-l", "app.kubernetes.io/name=fenceline", "-n", "fenceline-system"];
+  await lab.kubectl(["delete", ...pods, "--wait=false"]);
+  const { code, stderr } = await running;
+  expect(stderr).toContain(`fenceline: ${shop.resource}: granted token 2 (Fenced)\n`);
+  expect(stderr).toContain(`fenceline: ${shop.resource}: released token 2\n`);
+  expect(code).toBe(0);
+  await lab.kubectl(["rollout", "status", "deployment/fenceline", "-n", "fenceline-system", "--timeout=90s"]);
+});

@@ -1,0 +1,55 @@
+/** What must hold for every write of a task's status, whoever made it. docs/development/mutants.md names the invariants. */
+import { isDeepStrictEqual } from "node:util";
+import { hasEnded, isWorking, type Task, type TaskAttempt } from "../../src/core/task.ts";
+import { type Deeds, stepsEach } from "./task-pods.ts";
+
+/** All of a task but what an attempt that does not count may still change: its own record, and how much was refused. */
+const withoutOwn = (task: Task, token: bigint) => ({
+  ...task,
+  refusals: 0,
+  attempts: task.attempts.filter(({ held }) => held?.token !== token),
+});
+
+const endOf = ({ id, held, end }: TaskAttempt): string => `${id} ${held?.token} ${end?.outcome}`;
+
+/** What is wrong with a change of a task. `by`: the token under which somebody said what led to it. */
+export const judgeTask = (before: Task, after: Task, deeds: Deeds, by: bigint | undefined): string[] => {
+  const wrong: string[] = [];
+  const must = (holds: boolean, what: string) => void (holds || wrong.push(what));
+  must(
+    by === undefined ||
+      by >= before.generation ||
+      isDeepStrictEqual(withoutOwn(before, by), withoutOwn(after, by)),
+    `late: what was said under ${by} changed more than its own record, at ${before.generation}`,
+  );
+  const known = before.attempts.map(endOf);
+  const ends = after.attempts.filter(
+    (attempt) => attempt.end !== undefined && !known.includes(endOf(attempt)),
+  );
+  for (const { id, held, end } of ends) {
+    const isClaimed = end?.outcome === "Succeeded" || ["ExitCode", "Failed"].includes(end?.reason ?? "");
+    must(
+      !isClaimed || deeds.ends.get(held?.token ?? 0n) === end?.outcome,
+      `invented: ${id} is recorded as ${end?.outcome} under ${held?.token}, and did not end so`,
+    );
+  }
+  must(
+    after.failures <= before.failures || ends.some(({ end }) => end?.outcome === "Failed"),
+    "tries: a failure was counted, and none is on record",
+  );
+  const isDecided = !isDeepStrictEqual(before.decision, after.decision);
+  const isMoved = after.state !== before.state;
+  const counted = ends.some(({ held }) => held === undefined || held.token === before.generation);
+  must(
+    !isMoved || isDecided || isWorking(after) || counted || after.reason === "EffectUnknown",
+    `adopted: ${before.state} became ${after.state} (${after.reason}) by no attempt that counts`,
+  );
+  must(!isMoved || isDecided || !hasEnded(before), `again: ${before.state} became ${after.state} by itself`);
+  must(
+    after.state !== "Succeeded" || !isMoved || isDecided || deeds.steps.size === stepsEach,
+    `skipped: it succeeded with ${deeds.steps.size} of ${stepsEach} steps`,
+  );
+  const working = after.attempts.filter(({ held, end }) => held !== undefined && end === undefined);
+  must(working.length <= 1, `two: ${working.map(({ id }) => id).join(" and ")} count at a time`);
+  return wrong;
+};

@@ -1,0 +1,247 @@
+/**
+ * What makes attempts at tasks in a cluster: controller of Jobs, kubelets, agents and apps. An app does the steps of its
+ * task one after the other, under its token, and keeps a checkpoint after each.
+ */
+import { agentContainer, gateContainer, lostExitCode } from "../../src/api/agent-config.ts";
+import type { JobObject } from "../../src/api/k8s.ts";
+import { jobNameLabel, taskLabel } from "../../src/api/names.ts";
+import { answerMs, settleMs } from "../../src/holder/backoff.ts";
+import { makeCoordinatorClient } from "../../src/holder/client.ts";
+import { makeHolder } from "../../src/holder/holder.ts";
+import { insist, makeTaskClient } from "../../src/holder/task-client.ts";
+import { jobKind, podKind } from "../../src/kube/kinds.ts";
+import type { KubeClient } from "../../src/kube/types.ts";
+import { silentLogger } from "../../src/runtime/logger.ts";
+import { makeFakeRandom } from "../support/clock.ts";
+import { makeSimHttp, type Replica } from "./coordinator-http.ts";
+import type { Dice } from "./dice.ts";
+import type { Network } from "./network.ts";
+import type { Recorder } from "./recorder.ts";
+import { type Actor, makeActor, type TrueTime } from "./time.ts";
+
+const namespace = "shop";
+export const stepsEach = 4;
+
+/** What the apps of one task did, whatever anybody says of it. */
+export interface Deeds {
+  /** Steps that are done. */
+  steps: Set<number>;
+  /** How the app under each token ended by itself. */
+  ends: Map<bigint, "Succeeded" | "Failed">;
+}
+
+export const fates = [
+  "well",
+  "fails",
+  "is evicted",
+  "is preempted",
+  "is deleted",
+  "loses its node",
+  "stands still",
+  "is cut off",
+] as const;
+export type Fate = (typeof fates)[number];
+
+export interface PodsDeps {
+  time: TrueTime;
+  dice: Dice;
+  network: Network;
+  recorder: Recorder;
+  replicas: () => Replica[];
+  /** The API server, as the cluster's own parts reach it. */
+  admin: KubeClient;
+  deeds: (task: string) => Deeds;
+  /** False once it is calm. */
+  unlucky: (share: number) => boolean;
+  note: (what: string) => void;
+  /** How pods fared. */
+  fared: Map<Fate, number>;
+}
+
+const ended = (name: string, exitCode: number) => ({ name, state: { terminated: { exitCode } } });
+
+export const makePods = (deps: PodsDeps) => {
+  const { time, dice, network, recorder, replicas, admin, deeds, unlucky, note, fared } = deps;
+  /** The highest token that each resource knows, where the work is done. */
+  const marks = new Map<string, bigint>();
+  /** Ends the pods of a Job that is over its time. */
+  const stops = new Map<string, () => void>();
+  const random = makeFakeRandom(dice.int(0, 1_000_000));
+  let started = 0;
+
+  /** What the controller of Jobs makes of the end of a pod. */
+  const finish = async (job: string, isDone: boolean, reason?: string): Promise<void> => {
+    await time.sleep(dice.int(10, 2_000));
+    const status = isDone
+      ? { succeeded: 1, conditions: [{ type: "Complete", status: "True" }] }
+      : { conditions: [{ type: "Failed", status: "True", reason }] };
+    await admin.patch(jobKind, { namespace, name: job }, { status });
+    // Somebody tidies up by hand.
+    if (unlucky(0.1)) await admin.remove(jobKind, { namespace, name: job }, {});
+  };
+
+  const startPod = async (job: string, task: string, resource: string): Promise<void> => {
+    started += 1;
+    const name = `${job}-${started}`;
+    const made = await admin.create(podKind, {
+      metadata: { name, namespace, labels: { [jobNameLabel]: job, [taskLabel]: task } },
+      spec: { containers: [{ name: "app" }] },
+      status: { phase: "Pending" },
+    });
+    if (made.outcome !== "ok") return;
+    const { uid } = made.object.metadata;
+    const ref = { namespace, name };
+    const fate = unlucky(0.7) ? dice.pick(...fates) : "well";
+    fared.set(fate, (fared.get(fate) ?? 0) + 1);
+    const actor: Actor = makeActor(time, { name, rate: dice.pick(0.97, 1, 1.03) });
+    const { clock } = actor;
+    const link = network.link();
+    const http = makeSimHttp(
+      { network, recorder, replicas },
+      { actor, link, identity: `pod:${uid}`, pick: () => random.float() },
+    );
+    const holder = makeHolder({
+      client: makeCoordinatorClient({ http, clock }),
+      clock,
+      random,
+      log: silentLogger,
+    });
+    const tasks = makeTaskClient({ http, clock });
+    const key = `${namespace}/${task}`;
+    const holding = holder.hold({ resource: `${namespace}/${resource}`, label: name });
+    const { attempt, lost } = holding;
+    const did = deeds(task);
+
+    const state = { isOver: false, isSeen: false };
+    const report = (status: object) => admin.patch(podKind, ref, { status });
+    /** `container` ended with `code`, and the agent after it. */
+    const exit = async (container: string, code: number, more: object = {}): Promise<void> => {
+      if (state.isOver) return;
+      state.isOver = true;
+      await actor.gate();
+      const agentCode = holding.view().state === "lost" ? lostExitCode : 0;
+      await holding.release();
+      if (actor.dead()) return;
+      state.isSeen = true;
+      note(`${name}: ${container} ended with ${code}, its agent with ${agentCode}`);
+      await report({
+        phase: code === 0 ? "Succeeded" : "Failed",
+        initContainerStatuses: [ended(agentContainer, agentCode)],
+        containerStatuses: [ended(container, code)],
+        ...more,
+      });
+      await finish(job, code === 0);
+    };
+    /** Nobody hears of it again. */
+    const vanish = async (afterMs: number, reason?: string): Promise<void> => {
+      state.isOver = true;
+      actor.kill();
+      await time.sleep(afterMs);
+      await admin.remove(podKind, ref, {});
+      if (!state.isSeen) await finish(job, false, reason);
+    };
+    /** By Kueue, which lets its Job go on later. */
+    const preempt = async (): Promise<void> => {
+      if (state.isOver) return;
+      state.isOver = true;
+      const suspend = (suspended: boolean) =>
+        admin.patch(jobKind, { namespace, name: job }, { spec: { suspend: suspended } });
+      await suspend(true);
+      await holding.release();
+      actor.kill();
+      await admin.remove(podKind, ref, {});
+      await time.sleep(dice.int(1_000, 20_000));
+      await suspend(false);
+    };
+    const others = stops.get(job);
+    stops.set(job, () => {
+      others?.();
+      void vanish(0, "DeadlineExceeded");
+    });
+    const befall = async (): Promise<void> => {
+      await time.sleep(dice.int(0, 8_000));
+      if (fate === "well" || fate === "fails") return;
+      note(`${name} ${fate}`);
+      const forMs = dice.pick(2_000, 8_000, 20_000, 60_000);
+      if (fate === "stands still") {
+        actor.pause();
+        time.at(time.now() + forMs, () => actor.resume());
+      } else if (fate === "is cut off")
+        time.at(time.now() + forMs, link.add(dice.pick({ cutThere: true }, { cutBack: true })));
+      else if (fate === "is evicted") {
+        const reason = "EvictionByEvictionAPI";
+        const conditions = [{ type: "DisruptionTarget", status: "True", reason }];
+        await exit("app", 143, { conditions });
+      } else if (fate === "is preempted") await preempt();
+      else await vanish(fate === "is deleted" ? 0 : 40_000);
+    };
+    void befall();
+
+    const end = await holding.granted;
+    if (end.kind !== "granted") return exit(gateContainer, 1);
+    const { token } = end;
+    const isStale = () => token < (marks.get(resource) ?? 0n);
+    if (!isStale()) marks.set(resource, token);
+    const held = { attempt, token };
+    const begin = () => tasks.begin(key, { ...held, id: job }, answerMs);
+    const begun = await insist({ clock, random }, Infinity, begin, lost);
+    if (begun.kind !== "ok") return exit(gateContainer, 1);
+    if (state.isOver) return;
+    note(`${name} works under ${token}, from ${begun.value.checkpoint?.sequence ?? 0}`);
+    await report({ phase: "Running", containerStatuses: [{ name: "app", state: { running: {} } }] });
+
+    /** It goes on whatever becomes of its right, and says so. */
+    const isDeaf = unlucky(0.5);
+    const fails = fate === "fails" ? dice.int(0, stepsEach) : Infinity;
+    const say = (outcome: "Succeeded" | "Failed") =>
+      insist({ clock, random }, settleMs, () => tasks.end(key, { ...held, outcome }, answerMs));
+    const over = () => state.isOver || (!isDeaf && lost.aborted);
+    for (let step = (begun.value.checkpoint?.sequence ?? 0) + 1; step <= stepsEach; step += 1) {
+      await clock.sleep(dice.int(100, 3_000));
+      await actor.gate();
+      if (over()) return exit("app", 137);
+      if (step > fails) {
+        did.ends.set(token, "Failed");
+        if (dice.chance(0.3)) await say("Failed");
+        return exit("app", 1);
+      }
+      // What is refused there was not done; some do not care, and say that all is well.
+      if (isStale()) {
+        if (isDeaf) await say("Succeeded");
+        return exit("app", isDeaf ? 0 : 1);
+      }
+      did.steps.add(step);
+      const checkpoint = { ...held, sequence: step, value: `step ${step}` };
+      await insist({ clock, random }, settleMs, () => tasks.checkpoint(key, checkpoint, answerMs));
+    }
+    await actor.gate();
+    if (over()) return exit("app", 137);
+    did.ends.set(token, "Succeeded");
+    // It says so itself, or its exit code does.
+    if (isDeaf || dice.chance(0.3)) await say("Succeeded");
+    return exit("app", 0);
+  };
+
+  return {
+    /** A Job was made, or changed. */
+    changed({ metadata, spec, status }: JobObject, before: JobObject | undefined, resource: string): void {
+      const task = metadata.labels?.[taskLabel] ?? "";
+      if (spec.activeDeadlineSeconds === 1 && before?.spec.activeDeadlineSeconds !== 1)
+        return stops.get(metadata.name)?.();
+      const wasReady = before !== undefined && before.spec.suspend !== true;
+      if (spec.suspend === true) {
+        // Its queue lets it in.
+        if (before === undefined)
+          time.at(
+            time.now() + dice.int(1_000, 20_000),
+            () => void admin.patch(jobKind, { namespace, name: metadata.name }, { spec: { suspend: false } }),
+          );
+        return;
+      }
+      if (wasReady || status?.conditions !== undefined) return;
+      // Two pods may start all the same.
+      for (let pods = unlucky(0.05) ? 2 : 1; pods > 0; pods -= 1)
+        time.at(time.now() + dice.int(10, 1_000), () => void startPod(metadata.name, task, resource));
+    },
+  };
+};

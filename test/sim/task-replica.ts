@@ -1,0 +1,117 @@
+/** A replica as src/server/serve.ts puts it together, as far as tasks need it: coordinator, routes and a controller that leads. */
+import type { OpenEffects } from "../../src/boundary/port.ts";
+import type { AsyncLocalStorage } from "node:async_hooks";
+import { makeBoundaries } from "../../src/boundary/registry.ts";
+import { addTaskRoutes, type TaskApiDeps } from "../../src/coordinator/task-http.ts";
+import { makeTaskResources } from "../../src/coordinator/task-resource.ts";
+import type { MemApi } from "../../src/dev/memapi/memapi.ts";
+import { makeKubeClient } from "../../src/kube/client.ts";
+import type { JsonAnswer, JsonRequest } from "../../src/runtime/http/client.ts";
+import { KubeError } from "../../src/kube/errors.ts";
+import { ProblemError } from "../../src/runtime/http/server.ts";
+import { startProcess } from "../harness/in-memory/controller-process.ts";
+import { makeFakeRandom } from "../support/clock.ts";
+import { leadTasks, tasksFor } from "../support/tasks.ts";
+import type { Replica } from "./coordinator-http.ts";
+import type { Dice } from "./dice.ts";
+import type { Link, Network } from "./network.ts";
+import { makeActor, type TrueTime } from "./time.ts";
+import { makeSimTransport } from "./transports.ts";
+
+/** The shipped routes, called as the server would call them, for a caller of this identity. */
+const makeRoutes = (deps: Omit<TaskApiDeps, "auth" | "namespaces">) => {
+  const handlers = new Map<string, (request: object) => Promise<unknown>>();
+  const add = (path: string, ...handler: unknown[]) =>
+    void handlers.set(path.split("/")[6] ?? "", handler.at(-1) as (request: object) => Promise<unknown>);
+  addTaskRoutes({ get: add, post: add } as never, {
+    ...deps,
+    namespaces: undefined,
+    auth: {
+      authenticate: async (identity = "") => ({
+        identity,
+        user: { username: identity } as never,
+        pod: undefined,
+      }),
+      authorize: async () => undefined,
+    },
+  });
+  return async (identity: string, { path, body }: JsonRequest): Promise<JsonAnswer> => {
+    const [, , , of, , name, verb = ""] = path.split("/");
+    const request = { headers: { authorization: identity }, params: { namespace: of, name }, body };
+    try {
+      return { status: 200, headers: {}, body: await handlers.get(verb)?.(request) };
+    } catch (error) {
+      if (!(error instanceof ProblemError || error instanceof KubeError)) throw error;
+      return { status: error.problem.status, headers: {}, body: error.problem };
+    }
+  };
+};
+
+interface TaskReplicaDeps {
+  seed: number;
+  time: TrueTime;
+  dice: Dice;
+  network: Network;
+  api: MemApi;
+  /** Under which token something is being said, to whoever carries it out. */
+  speaking: AsyncLocalStorage<bigint>;
+  openEffects: () => Promise<OpenEffects>;
+}
+
+export type TaskReplica = Replica & { apiLink: Link };
+
+export const makeTaskReplica = (
+  { seed, time, dice, network, api, speaking, openEffects }: TaskReplicaDeps,
+  index: number,
+): TaskReplica => {
+  const name = `replica-${index}`;
+  const actor = makeActor(time, { name, rate: dice.pick(0.97, 1, 1.03) });
+  const [link, apiLink] = [network.link(), network.link()];
+  const random = makeFakeRandom(seed * 10 + index);
+  const carried = makeSimTransport({ time, network, actor }, api.transport({ name }), () => [apiLink]);
+  const transport: typeof carried = {
+    ...carried,
+    async request(request, signal) {
+      await actor.gate();
+      return carried.request(request, signal);
+    },
+  };
+  const { clock } = actor;
+  const process = startProcess({
+    name,
+    transport,
+    clock,
+    random,
+    issuer: "this-cluster",
+    boundaries: makeBoundaries({}),
+    events: { record: () => {} },
+    leads: index === 0 ? "always" : "never",
+  });
+  const { reading, coordinator } = process;
+  const tasks = tasksFor({ transport, clock });
+  const routes = makeRoutes({
+    client: makeKubeClient(transport),
+    tasks,
+    resources: { ...makeTaskResources(reading), openEffects },
+  });
+  const replica = { isReady: false };
+  void process.ready.then(() => {
+    replica.isReady = true;
+    leadTasks(
+      { transport, clock, random },
+      { tasks, observed: reading.cache, resources: { openEffects, checkpointMs: async () => undefined } },
+    );
+  });
+  return {
+    actor,
+    link,
+    apiLink,
+    coordinator,
+    listens: () => replica.isReady,
+    tasks: (identity: string, request: JsonRequest) => {
+      const { token } = (request.body ?? {}) as { token?: string };
+      const serve = () => routes(identity, request);
+      return token === undefined ? serve() : speaking.run(BigInt(token), serve);
+    },
+  };
+};
