@@ -1,9 +1,9 @@
-/** Leader election for controllers: one leads at a time, with a token that is higher than that of every leader before. */
+/** Leader election in which each leader's token is higher than that of every earlier leader. */
 import { type AcquireOptions, type Client, type Holding, HoldLost, withHolding } from "./holding.ts";
 
-/** How long to campaign, and under which name. */
+/** Options of {@link lead}. */
 export interface LeadOptions extends Pick<AcquireOptions, "label"> {
-  /** Ends the campaign, or the work of the leader; the right is then given back. */
+  /** Cancels the campaign or the leader's work. The lease is then released. */
   signal: AbortSignal;
 }
 
@@ -11,13 +11,19 @@ const isAbort = (error: unknown, { reason }: AbortSignal): boolean =>
   error === reason || (error instanceof Error && error.name === "AbortError");
 
 /**
- * Campaigns for `resource` for as long as it takes and runs `work` as its leader. On loss the signal that `work` got is
- * aborted; once `work` has ended, the next campaign begins, with a new attempt and so a higher token: two calls of `work`
- * never overlap, and what it throws after the loss is taken as a consequence.
+ * Campaigns for `resource` indefinitely and runs `work` as the leader. When the lease is lost, the signal passed to
+ * `work` is aborted and errors from `work` are ignored. The next campaign starts only after `work` settles, so two
+ * calls never overlap, and it yields a higher token.
  *
- * Resolves when `signal` is aborted and the right was given back, or when `work` resolved as the leader: then the right is
- * given back, too. Rejects with what `work` threw as the leader, with HoldRefused, and with HoldUnreachable where only a
- * change of address, certificates or files can help: end the process then, and let it be started again.
+ * Releases the lease and resolves when `signal` is aborted or `work` resolves while leading.
+ *
+ * @throws `HoldRefused` if the resource does not exist or access is denied.
+ * @throws `HoldUnreachable` if the address, certificates or files are wrong. Exit, and let the process be restarted.
+ * @throws Any error that `work` throws while leading.
+ * @example
+ * ```ts
+ * await lead(client, "shop/controller", (holding, signal) => reconcile(holding, signal), { signal: shutdown });
+ * ```
  */
 export const lead = async (
   client: Client,

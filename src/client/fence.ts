@@ -9,10 +9,12 @@
  * | anything else | rolled back and thrown on as it is |
  */
 import type { Client, Pool, PoolClient } from "pg";
+import { FencelineError } from "../core/error.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
 import { type TransactionLibrary, libraryOf, type TransactionOf } from "./libraries.ts";
-import { fenceRefusal, FenceRefusal, fieldOf, innermost, olderSchema, sqlstateOf } from "./refusal.ts";
+import { fenceRefusal, FenceRefusal } from "./refusal.ts";
+import { fieldOf, innermost, olderSchema, sqlstateOf } from "./sql-errors.ts";
 import { isInTransaction } from "./transaction.ts";
 
 /** A right, as `acquire` gives it, or as read from an agent's files. */
@@ -44,13 +46,15 @@ export interface FenceOptions {
 }
 
 /** COMMIT was sent and nobody knows what became of it: the work may have been stored, or not. */
-export class CommitUnknown extends Error {
+export class CommitUnknown extends FencelineError {
   override readonly name = "CommitUnknown";
+  readonly code = "commit_unknown";
 }
 
 /** The transaction failed and the work went on: what a statement refused was swallowed. Nothing was stored. */
-export class RolledBack extends Error {
+export class RolledBack extends FencelineError {
   override readonly name = "RolledBack";
+  readonly code = "rolled_back";
 }
 
 /** Not applied, by whatever may pass by itself. */

@@ -45,6 +45,16 @@ const aborted = (signal: AbortSignal): Promise<unknown> =>
   new Promise((resolve) => signal.addEventListener("abort", () => resolve(signal.reason), { once: true }));
 
 describe("acquire", () => {
+  it("releases the lease when an `await using` block throws", async () => {
+    const { clock, coordinator, client } = bench();
+    const work = async () => {
+      await using holding = await acquire(client, "shop/orders");
+      throw new Error(`failed while ${holding.state()}`);
+    };
+    await expect(work()).rejects.toThrow("failed while held");
+    expect([coordinator.count("release"), clock.pending()]).toEqual([1, 0]);
+  });
+
   it("gives token and guarantee, renews until the release, and asks nothing more", async () => {
     const { clock, coordinator, client } = bench();
     coordinator.answers.acquire = () => grantOf(41n, { guarantee: "Fenced", openEffects: 2 });

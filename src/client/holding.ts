@@ -1,8 +1,8 @@
 /**
- * Rights for programs in TypeScript: acquired from the coordinator, renewed in the background, given back.
+ * Acquires leases from the coordinator, renews them in the background and releases them.
  *
- * A right can end while the work goes on, and this process may be the last to hear of it. Only the boundary decides:
- * send the token with every write.
+ * A lease can expire during the work, before this process notices. Only the boundary can reject a late write, so send
+ * the token with every write.
  */
 import { hostname } from "node:os";
 import type { Guarantee } from "../core/resource.ts";
@@ -13,112 +13,89 @@ import type { NoGrant } from "../holder/wait.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
 import { findDev } from "../runtime/dev-server.ts";
 import { makeHttpClient } from "../runtime/http/client.ts";
-import { silentLogger } from "../runtime/logger.ts";
-import { fenceRefusal, StaleToken } from "./refusal.ts";
+import { makeLineLogger } from "../runtime/line-logger.ts";
+import { exitCodeOf, HoldBusy, HoldRefused, HoldUnreachable } from "./errors.ts";
 
-export { HoldLost };
+export { exitCodeOf, HoldBusy, HoldLost, HoldRefused, HoldUnreachable };
 
-/** Where the coordinator is, and who asks. */
+/** Address and credentials of the coordinator. */
 export interface ConnectOptions {
   /** The coordinator: `https://host:port`. */
   server: string;
-  /** Certificates to trust, PEM; read again when it changed. Left out: those of the platform. */
+  /** PEM file with the CA certificates, reloaded when it changes. Default: the CAs that Node trusts. */
   caFile?: string;
-  /** The bearer token, with audience `fenceline`; read again when it changed. */
+  /** File with a bearer token for the audience `fenceline`, reloaded when it changes. */
   tokenFile: string;
 }
 
-/** One coordinator, for any number of rights. */
+/** A connection to one coordinator. It can hold any number of leases. */
 export interface Client extends Holder {
-  /** Closes the kept connections. Give back first what is held. */
+  /** Closes the keep-alive connections. Release all leases first. */
   close(): void;
 }
 
-/** How long to wait, and under which name. */
+/** Options of {@link acquire} and {@link withHolding}. */
 export interface AcquireOptions {
-  /** Milliseconds to wait while another holds it; 0: not at all; left out: for as long as it takes. */
+  /** Milliseconds to wait while the resource is busy; 0 fails immediately. Default: no limit. */
   waitMs?: number;
-  /** Milliseconds to wait for the coordinator's first answer. Default 10,000. */
+  /** Milliseconds to wait for the coordinator's first response. Default: 10,000. */
   contactMs?: number;
-  /** What people see as the holder's name: 1 to 128 printable characters. Default: the name of this machine, or pod. */
+  /** Display name of the holder, 1 to 128 printable characters. Default: the host or pod name. */
   label?: string;
-  /** Hears why nothing is granted, where that is not another holder: each reason once. Default: a warning of the process. */
+  /** Called once per reason when something other than a holder delays the grant. Default: emits a process warning. */
   onTrouble?: (why: string) => void;
-  /** Ends the wait. */
+  /** Cancels the wait. */
   signal?: AbortSignal;
 }
 
-/** A right. It fits `withFence` as it is. */
-export interface Holding {
+/** A lease with its fencing token. Pass it to `withFence`. `await using` releases it at the end of the block. */
+export interface Holding extends AsyncDisposable {
   /** `namespace/name`. */
   readonly resource: string;
   readonly token: bigint;
-  /** What the boundary made true when the token was granted. */
+  /** The guarantee that the boundary provided when the token was granted. */
   readonly guarantee: Guarantee;
-  /** How many effects outside owners before left without a known end; `openEffects` of `client/effect` names them. */
+  /** Number of unresolved side effects left by earlier holders. `openEffects()` lists them. */
   readonly openEffects?: number;
-  /** Aborted with {@link HoldLost} on loss. Final. */
+  /** Aborted with {@link HoldLost} when the lease is lost. A lost lease is never regained. */
   readonly lost: AbortSignal;
   /**
-   * The state now. A process that was stopped, or whose event loop was blocked, may ask here before its timers had
-   * their turn: the deadline is judged first. `uncertain`: start nothing new.
+   * The current state. It checks the deadline first, so it is correct even after a pause that delayed the timers.
+   * Start no new work while it is `uncertain`.
    */
   state(): "held" | "uncertain" | "lost" | "released";
-  /** Ends the renewals and gives the right back, within 2 s. Never rejects. Asks again after an end that was `unknown`. */
+  /** Stops renewing and releases the lease, within 2 s. Never rejects. Call it again to retry an `unknown` result. */
   release(): Promise<ReleaseEnd>;
 }
 
-/** Somebody else holds it, and `waitMs` is over. */
-export class HoldBusy extends Error {
-  override readonly name = "HoldBusy";
-  /** `pod:<uid>/<attempt>` or `user:<hash>/<attempt>`, where it is known. */
-  readonly holder: string | undefined;
-  constructor(resource: string, detail: string, holder: string | undefined) {
-    super(`${resource} is busy: ${detail}`);
-    this.holder = holder;
-  }
-}
-
-/** The coordinator says no, and asking again will not help. */
-export class HoldRefused extends Error {
-  override readonly name = "HoldRefused";
-  /** Of the coordinator's problem, as `forbidden` or `unknown_resource`. */
-  readonly code: string;
-  constructor(resource: string, code: string, detail: string) {
-    super(`${resource} is refused (${code}): ${detail}`);
-    this.code = code;
-  }
-}
-
-/** No answer of the coordinator, or it cannot work. */
-export class HoldUnreachable extends Error {
-  override readonly name = "HoldUnreachable";
-  constructor(resource: string, detail: string) {
-    super(`the coordinator cannot be reached for ${resource}: ${detail}`);
-  }
-}
-
-const ofDev = (): ConnectOptions => {
+const findDevServer = (): ConnectOptions => {
   const dev = findDev();
   if (dev !== undefined) return dev;
-  throw new TypeError("no coordinator: name server and tokenFile, or start fenceline dev on this machine");
+  throw new TypeError("no coordinator: pass server and tokenFile, or start fenceline dev on this machine");
 };
 
 /**
- * Without options: the `fenceline dev` that runs on this machine. Throws where none does, and where `server` is no https
- * address. Sends nothing yet.
+ * Creates a client without sending a request. With no options, it uses the `fenceline dev` running on this machine.
+ *
+ * @throws TypeError if `server` is not an HTTPS URL, `tokenFile` is missing, or there are no options and
+ * `fenceline dev` is not running.
+ * @example
+ * ```ts
+ * const client = connect({ server: "https://fenceline.fenceline-system:8443", caFile, tokenFile });
+ * ```
  */
 export const connect = (options?: ConnectOptions): Client => {
-  const { server, caFile, tokenFile } = options ?? ofDev();
+  const { server, caFile, tokenFile } = options ?? findDevServer();
   if (!server || !tokenFile)
     throw new TypeError("connect() needs server and tokenFile, or no options at all");
   const http = makeHttpClient({ server, caFile, bearerFile: tokenFile, clock: systemClock });
   const client = makeCoordinatorClient({ http, clock: systemClock });
-  const holder = makeHolder({ client, clock: systemClock, random: systemRandom, log: silentLogger });
+  const log = makeLineLogger({ level: "silent", clock: systemClock });
+  const holder = makeHolder({ client, clock: systemClock, random: systemRandom, log });
   let closed = false;
   return {
     hold(...args) {
-      if (closed) throw new TypeError("this client was closed: connect() makes a new one");
+      if (closed) throw new TypeError("this client was closed: call connect() again");
       return holder.hold(...args);
     },
     close() {
@@ -128,7 +105,7 @@ export const connect = (options?: ConnectOptions): Client => {
   };
 };
 
-const noGrant = (resource: string, end: NoGrant, signal: AbortSignal | undefined): unknown => {
+const toAcquireError = (resource: string, end: NoGrant, signal: AbortSignal | undefined): unknown => {
   switch (end.kind) {
     case "busy":
       return new HoldBusy(resource, end.detail, end.holder);
@@ -143,21 +120,30 @@ const noGrant = (resource: string, end: NoGrant, signal: AbortSignal | undefined
   }
 };
 
-const stateOf = (hold: Hold): ReturnType<Holding["state"]> => {
+const readState = (hold: Hold): ReturnType<Holding["state"]> => {
   const { state } = hold.view();
-  // The wait is over: what is not held any more was given back.
+  // After the grant, only a release leads back to "waiting".
   return state === "waiting" ? "released" : state;
 };
 
-/** Nobody should have to guess why a program stands still. */
+/** Without a warning, a misconfigured resource would look like a hung program. */
 const warn = (resource: string) => (why: string) =>
-  process.emitWarning(`${resource} is not granted yet, and asked for again: ${why}`, "FencelineWarning");
+  process.emitWarning(`${resource} is not granted yet, retrying: ${why}`, "FencelineWarning");
 
 /**
- * Waits for the right to `resource` and renews it until `release` or loss. The renewals keep the process alive.
+ * Waits for the lease on `resource` and renews it until it is released or lost. Renewals keep the process alive.
  *
- * Rejects with {@link HoldBusy}, {@link HoldLost}, {@link HoldRefused}, {@link HoldUnreachable}, the reason of `signal`,
- * or a TypeError for a name without a namespace.
+ * @throws {@link HoldBusy} if `waitMs` elapses.
+ * @throws {@link HoldLost} if the lease was lost before the grant arrived.
+ * @throws {@link HoldRefused} if the resource does not exist or access is denied.
+ * @throws {@link HoldUnreachable} if the coordinator is unavailable.
+ * @throws TypeError if `resource` is not `namespace/name`.
+ * @throws The reason of `signal` if it is aborted.
+ * @example
+ * ```ts
+ * await using holding = await acquire(client, "shop/orders");
+ * await withFence(pool, holding, (tx) => tx.query("update orders set state = 'paid'"));
+ * ```
  */
 export const acquire = async (
   client: Client,
@@ -165,21 +151,23 @@ export const acquire = async (
   { waitMs, contactMs = 10_000, label = hostname(), onTrouble = warn(resource), signal }: AcquireOptions = {},
 ): Promise<Holding> => {
   if (!/^[^/]+\/[^/]+$/.test(resource))
-    throw new TypeError(`${JSON.stringify(resource)} is no resource: write namespace/name, in lower case`);
+    throw new TypeError(
+      `${JSON.stringify(resource)} is not a valid resource name: write namespace/name, in lower case`,
+    );
   signal?.throwIfAborted();
   const hold = client.hold({ resource, waitMs, contactMs, label }, signal);
-  let known: string | undefined;
+  let reported: string | undefined;
   const unsubscribe = hold.subscribe((view) => {
-    if (view.state !== "waiting" || view.trouble === undefined || view.trouble === known) return;
-    known = view.trouble;
-    onTrouble(known);
+    if (view.state !== "waiting" || view.trouble === undefined || view.trouble === reported) return;
+    reported = view.trouble;
+    onTrouble(reported);
   });
   const end = await hold.granted;
   unsubscribe();
   if (end.kind !== "granted") {
-    // It may have been granted too late to be a right.
+    // A grant that arrived after its deadline still has to be released.
     await hold.release();
-    throw noGrant(resource, end, signal);
+    throw toAcquireError(resource, end, signal);
   }
   const { token, guarantee, openEffects } = end;
   return {
@@ -188,17 +176,25 @@ export const acquire = async (
     guarantee,
     ...(openEffects !== undefined && { openEffects }),
     lost: hold.lost,
-    state: () => stateOf(hold),
+    state: () => readState(hold),
     release: () => hold.release(),
+    async [Symbol.asyncDispose]() {
+      await hold.release();
+    },
   };
 };
 
 /**
- * Acquires, runs `work`, waits until it ended, and gives the right back, whatever came of it. The signal that `work` gets
- * is aborted on loss, and with the caller's own.
+ * Acquires the lease, runs `work` and releases the lease once `work` settles. The signal passed to `work` is aborted
+ * when the lease is lost or `options.signal` is aborted.
  *
- * Rejects as {@link acquire} does, with what `work` threw, and with {@link HoldLost} where the right was gone before the
- * work was over, even if the work succeeded; its `cause` is then what `work` threw.
+ * @throws {@link HoldLost} if the lease was lost before `work` finished, even if `work` succeeded. An error from
+ * `work` becomes its `cause`.
+ * @throws Any error of {@link acquire} or of `work`.
+ * @example
+ * ```ts
+ * await withHolding(client, "shop/orders", (holding, signal) => importOrders(holding, signal));
+ * ```
  */
 export const withHolding = async <Result>(
   client: Client,
@@ -209,8 +205,8 @@ export const withHolding = async <Result>(
   const holding = await acquire(client, resource, options);
   const { lost } = holding;
   const signal = options.signal === undefined ? lost : AbortSignal.any([lost, options.signal]);
-  const [outcome] = await Promise.allSettled([started(holding, signal, work)]);
-  // The deadline is judged now: a right that ends while it is given back has lasted for the work.
+  const [outcome] = await Promise.allSettled([startWork(holding, signal, work)]);
+  // Check the deadline now: a lease that expires during the release still covered the work.
   holding.state();
   const lostBefore: unknown = lost.reason;
   const end = await holding.release();
@@ -221,25 +217,13 @@ export const withHolding = async <Result>(
   return outcome.value;
 };
 
-const started = async <Result>(
+const startWork = async <Result>(
   holding: Holding,
   signal: AbortSignal,
   work: (holding: Holding, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> => {
-  // Judges the deadline: nothing is begun under a right that is over.
+  // Check the deadline, so that work never starts under an expired lease.
   holding.state();
   signal.throwIfAborted();
   return work(holding, signal);
-};
-
-/**
- * The exit code of a program that ends with `error`: never 0, so that a Job whose right was lost is not complete.
- * 3 busy · 4 lost · 5 stale token refused · 6 unreachable · 1 anything else, as `fenceline` itself has them.
- */
-export const exitCodeOf = (error: unknown): 1 | 3 | 4 | 5 | 6 => {
-  if (error instanceof HoldBusy) return 3;
-  if (error instanceof HoldLost) return 4;
-  if (fenceRefusal(error) instanceof StaleToken) return 5;
-  if (error instanceof HoldUnreachable) return 6;
-  return 1;
 };

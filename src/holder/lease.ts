@@ -4,6 +4,7 @@
  * The state is stepped by src/core/hold.ts alone. A timer on `safeUntil` makes a right lost even while a renewal hangs;
  * where that timer is late itself (a stopped process, a blocked loop), the deadline is judged by whatever comes first.
  */
+import { FencelineError } from "../core/error.ts";
 import type { Guarantee } from "../core/resource.ts";
 import { type Hold, type HoldEvent, type HoldState, safeForMs, shownState, stepHold } from "../core/hold.ts";
 import type { LossReason } from "../core/loss.ts";
@@ -13,8 +14,9 @@ import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { errorOf } from "../core/message.ts";
 
-/** What an aborted `lost` signal carries. */
-export class HoldLost extends Error {
+/** The lease was lost. This is also the abort reason of the `lost` signal. */
+export class HoldLost extends FencelineError {
+  readonly code = "lost";
   readonly resource: string;
   readonly reason: LossReason;
   constructor(resource: string, reason: LossReason, options?: ErrorOptions) {

@@ -1,0 +1,53 @@
+/** Errors from acquiring a lease, and their exit codes. Rejected writes are in refusal.ts. */
+import { FencelineError } from "../core/error.ts";
+import { HoldLost } from "../holder/lease.ts";
+import { fenceRefusal, StaleToken } from "./refusal.ts";
+
+/** Another holder still had the lease when `waitMs` elapsed. */
+export class HoldBusy extends FencelineError {
+  override readonly name = "HoldBusy";
+  readonly code = "busy";
+  /** The current holder, if known: `pod:<uid>/<attempt>` or `user:<hash>/<attempt>`. */
+  readonly holder: string | undefined;
+  constructor(resource: string, detail: string, holder: string | undefined) {
+    super(`${resource} is busy: ${detail}`);
+    this.holder = holder;
+  }
+}
+
+/** The coordinator rejected the request. Retrying will not help. */
+export class HoldRefused extends FencelineError {
+  override readonly name = "HoldRefused";
+  /** The HTTP API's error code, such as `forbidden` or `unknown_resource`. */
+  readonly code: string;
+  constructor(resource: string, code: string, detail: string) {
+    super(`cannot acquire ${resource} (${code}): ${detail}`);
+    this.code = code;
+  }
+}
+
+/** The coordinator did not respond, or is unable to serve requests. */
+export class HoldUnreachable extends FencelineError {
+  override readonly name = "HoldUnreachable";
+  readonly code = "unreachable";
+  constructor(resource: string, detail: string) {
+    super(`the coordinator cannot be reached for ${resource}: ${detail}`);
+  }
+}
+
+/**
+ * Maps an error to the CLI's exit codes: 3 busy, 4 lease lost, 5 stale token, 6 unreachable, 1 anything else.
+ * The result is never 0, so a Job that lost its lease is not marked complete.
+ *
+ * @example
+ * ```ts
+ * main().catch((error) => process.exit(exitCodeOf(error)));
+ * ```
+ */
+export const exitCodeOf = (error: unknown): 1 | 3 | 4 | 5 | 6 => {
+  if (error instanceof HoldBusy) return 3;
+  if (error instanceof HoldLost) return 4;
+  if (fenceRefusal(error) instanceof StaleToken) return 5;
+  if (error instanceof HoldUnreachable) return 6;
+  return 1;
+};

@@ -1,0 +1,40 @@
+/** The public API: `import { acquire, withFence } from "fenceline"`. */
+export { FencelineError } from "../core/error.ts";
+export type { Guarantee } from "../core/resource.ts";
+export { HoldLost } from "../holder/lease.ts";
+export {
+  type EffectCode,
+  EffectError,
+  type Effected,
+  type EffectOf,
+  type EffectOptions,
+  intendEffect,
+  NotSent,
+  type OpenEffect,
+  openEffects,
+  Rejected,
+  runEffect,
+} from "./effect.ts";
+export { lead, type LeadOptions } from "./election.ts";
+export { exitCodeOf, HoldBusy, HoldRefused, HoldUnreachable } from "./errors.ts";
+export {
+  CommitUnknown,
+  enter,
+  type Fence,
+  type FenceOptions,
+  type Isolation,
+  readCheckpoint,
+  RolledBack,
+  withFence,
+} from "./fence.ts";
+export {
+  acquire,
+  type AcquireOptions,
+  type Client,
+  connect,
+  type ConnectOptions,
+  type Holding,
+  withHolding,
+} from "./holding.ts";
+export { fenceRefusal, FenceRefusal, type RefusalCode, StaleToken } from "./refusal.ts";
+export { SchemaOutdated } from "./sql-errors.ts";
