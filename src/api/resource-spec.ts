@@ -3,8 +3,12 @@ import { defaultRenewInterval } from "../core/timing.ts";
 import { noToken, parseToken } from "../core/token.ts";
 import type { FencedResource } from "./fenced-resource.ts";
 
-const boundaryName = ({ type, postgresql }: FencedResource["spec"]["boundary"]): string =>
-  postgresql === undefined ? type : `${type}, Secret ${postgresql.secretRef.name}`;
+const boundaryName = (boundary: FencedResource["spec"]["boundary"]): string => {
+  const secrets = Object.values(boundary).flatMap((section) =>
+    typeof section === "object" && "secretRef" in section ? [`Secret ${section.secretRef.name}`] : [],
+  );
+  return [boundary.type, ...secrets].join(", ");
+};
 
 const troubleOf = (status: FencedResource["status"]): string | undefined => {
   const guarded = status?.conditions?.find(({ type }) => type === "BoundaryGuarded");

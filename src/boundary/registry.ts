@@ -1,17 +1,21 @@
 import { createHash } from "node:crypto";
 import type { ResourceSpec } from "../core/resource.ts";
-import type { Boundaries, BoundaryTrouble, FindOptions } from "./access.ts";
-import type { Boundary } from "./port.ts";
+import type { BoundaryType } from "../api/boundary-spec.ts";
+import type { Boundaries } from "./access.ts";
+import type { BoundaryDefinition, BoundaryDriver, DriverDeps, RunningDriver } from "./definition.ts";
+import { gatewayDefinition } from "./gateway/definition.ts";
+import { postgresDefinition } from "./postgres/definition.ts";
 
-/** The boundary that a spec leads to, with what identifies the way there (the Secret's uid and version). */
-export type Reached =
-  | { kind: "reached"; boundary: Boundary; through: string }
-  | ({ kind: "unready" } & BoundaryTrouble);
+const definitions: Record<BoundaryType, BoundaryDefinition> = {
+  PostgreSQL: postgresDefinition,
+  Gateway: gatewayDefinition,
+};
 
-/** Reaches the boundaries of one type. Keeps its connections; a spec that changed is reached anew. */
-export type BoundaryDriver = (resource: ResourceSpec, options: FindOptions) => Promise<Reached>;
+/** Returns undefined for `None` and for a type that this version does not support. */
+export const findDefinition = (type: string): BoundaryDefinition | undefined =>
+  definitions[type as BoundaryType];
 
-type Drivers = Partial<Record<ResourceSpec["boundary"]["type"], BoundaryDriver>>;
+type Drivers = Record<string, BoundaryDriver>;
 
 /** Hash of everything that decides which boundary a Lease was guarded for. [R] */
 const boundaryHash = (leaseUid: string, resource: ResourceSpec, through: string): string =>
@@ -42,3 +46,26 @@ export const makeBoundaries = (drivers: Drivers): Boundaries => ({
     };
   },
 });
+
+/** Wraps or replaces drivers. `fenceline dev` uses this to run without a database. */
+export type DriverOverrides = Partial<Record<BoundaryType, (real: RunningDriver) => RunningDriver>>;
+
+/** Starts the driver of every registered type. */
+export const startBoundaries = (
+  deps: DriverDeps,
+  overrides: DriverOverrides = {},
+): Boundaries & Required<Omit<RunningDriver, "driver">> => {
+  const running = Object.entries(definitions).map(([type, definition]) => {
+    const real = definition.start(deps);
+    return [type, overrides[type as BoundaryType]?.(real) ?? real] as const;
+  });
+  return {
+    ...makeBoundaries(Object.fromEntries(running.map(([type, { driver }]) => [type, driver]))),
+    async watch(changed, signal) {
+      await Promise.all(running.map(async ([, driver]) => driver.watch?.(changed, signal)));
+    },
+    end() {
+      for (const [, driver] of running) driver.end?.();
+    },
+  };
+};

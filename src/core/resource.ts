@@ -21,7 +21,8 @@ export interface ResourceSpec {
   store: "Status" | "PostgreSQL";
   guarantee: Guarantee;
   boundary: {
-    type: "None" | "PostgreSQL" | "Gateway";
+    /** `None`, or a type in the boundary registry. */
+    type: string;
     advance: "OnGrant" | "OnFirstWrite";
     /** Canonical text of the whole section: what a hash of the boundary is made of. */
     text: string;

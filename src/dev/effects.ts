@@ -4,7 +4,7 @@
  */
 import { problem } from "../api/problem.ts";
 import type { Boundary } from "../boundary/port.ts";
-import type { BoundaryDriver } from "../boundary/registry.ts";
+import type { BoundaryDriver } from "../boundary/definition.ts";
 import type { AdmissionDeps } from "../gateway/admission.ts";
 import type { Gateway } from "../gateway/http.ts";
 import { addLedgerRoutes } from "../gateway/ledger-routes.ts";

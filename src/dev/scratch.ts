@@ -2,7 +2,7 @@
  * A boundary without a database: one text for each resource, which takes the newest token and refuses every other, by
  * the rules and with the codes of the guard in PostgreSQL (mode `Hold`).
  */
-import type { PostgresDriver } from "../boundary/postgres/driver.ts";
+import type { RunningDriver } from "../boundary/definition.ts";
 import { type Advance, type Boundary, unissued } from "../boundary/port.ts";
 import type { HolderId } from "../core/lease.ts";
 import { noToken, type Token } from "../core/token.ts";
@@ -39,7 +39,7 @@ export interface Scratch {
   /** Of one resource. */
   boundary(resource: string): Boundary;
   /** Lets it stand in wherever the Secret with a database's login is missing. */
-  inPlaceOf(databases: PostgresDriver): PostgresDriver;
+  inPlaceOf(databases: RunningDriver): RunningDriver;
 }
 
 export const makeScratch = (): Scratch => {
@@ -103,9 +103,11 @@ export const makeScratch = (): Scratch => {
         refused: { stale: cell.stale, missing: cell.missing },
         closing: cell.closing,
       }),
-      reopen: async (token, holder) => {
+      reopen: async (token, holder, closing) => {
+        if (closing !== cell.closing)
+          return { outcome: "unknown", message: "the boundary is open, or has another closing ID" };
         cell.closing = undefined;
-        return token === noToken ? { outcome: "ok" } : raise(token, holder);
+        return token <= cell.mark ? { outcome: "ok" } : raise(token, holder);
       },
       verify: async () => {
         const refuses = judge(cell, undefined) !== "written" && judge(cell, noToken) !== "written";
@@ -144,10 +146,10 @@ export const makeScratch = (): Scratch => {
       },
       async watch(listener, signal) {
         listeners.add(listener);
-        await databases.watch(listener, signal);
+        await databases.watch?.(listener, signal);
         listeners.delete(listener);
       },
-      end: () => databases.end(),
+      end: () => databases.end?.(),
     }),
   };
 };

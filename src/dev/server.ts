@@ -210,8 +210,10 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
           effects.extend(app);
         },
         settled: () => effects.settled(),
-        boundary: (databases) => scratch.inPlaceOf(databases),
-        gateway: effects.boundary,
+        drivers: {
+          PostgreSQL: (real) => scratch.inPlaceOf(real),
+          Gateway: (real) => (central === undefined ? { driver: effects.boundary } : real),
+        },
       },
     },
   );

@@ -17,7 +17,9 @@ import {
   version,
 } from "../api/names.ts";
 import { podPolicy, warningPolicies } from "./pod-policies.ts";
-import { both, cel, manifest, note, type Policy, same, type Validation } from "./policy.ts";
+import { both, cel, manifest, note, type Policy, same } from "./policy.ts";
+import { boundarySections } from "../api/boundary-spec.ts";
+import { secretChecks } from "./secret-checks.ts";
 import { tokenPattern } from "../api/text.ts";
 
 /** Where Fenceline runs, and as whom. */
@@ -230,11 +232,6 @@ const definitionPolicy = (): Policy => ({
   ],
 });
 
-const mayGet = (reference: string): string => {
-  const path = `object.spec.boundary.postgresql.${reference}`;
-  return `!has(${path}) || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(${path}.name).check('get').allowed()`;
-};
-
 const resourcePolicy = (): Policy => ({
   name: "resources",
   comment:
@@ -242,24 +239,12 @@ const resourcePolicy = (): Policy => ({
   rules: ownKinds(["fencedresources"], ["CREATE", "UPDATE"]),
   variables: [
     {
-      name: "changed",
-      expression:
-        "has(object.spec.boundary.postgresql) && (oldObject == null || !has(oldObject.spec.boundary.postgresql) || object.spec.boundary.postgresql != oldObject.spec.boundary.postgresql)",
-    },
-    {
       name: "oldFloor",
       expression: "oldObject == null ? 0 : int(oldObject.spec.tokens.floor)",
     },
   ],
   validations: [
-    ...["secretRef", "adminSecretRef"].map(
-      (reference): Validation => ({
-        expression: `!variables.changed || ${mayGet(reference)}`,
-        messageExpression: `request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.${reference}.name + ', so it may not be named in spec.boundary.postgresql.${reference}: ask for the right to get it'`,
-        message: `whoever names a Secret in spec.boundary.postgresql.${reference} must be allowed to get it`,
-        reason: "Forbidden",
-      }),
-    ),
+    ...secretChecks(boundarySections),
     {
       expression: `int(object.spec.tokens.floor) - variables.oldFloor <= ${largeRaise} || authorizer.group(${cel(group)}).resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()`,
       messageExpression: `'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'`,

@@ -1,9 +1,7 @@
 /** The long-running process: coordinator and controller on one set of watches, put together. */
 import type { ControllerConfig } from "../api/config.ts";
 import { leaderLease } from "../api/names.ts";
-import { makePostgresDriver, type PostgresDriver } from "../boundary/postgres/driver.ts";
-import { makeGatewayDriver } from "../boundary/gateway/boundary.ts";
-import { type BoundaryDriver, makeBoundaries } from "../boundary/registry.ts";
+import { type DriverOverrides, startBoundaries } from "../boundary/registry.ts";
 import { makeController } from "../controller/resource/controller.ts";
 import { releaseForEndedPods } from "../controller/resource/ended-pods.ts";
 import { makeUnservedCount } from "../controller/resource/unserved.ts";
@@ -32,7 +30,7 @@ import { type HttpsApp, listen, makeApiServer, makeOpsServer } from "../runtime/
 import { type Lifecycle, makeLifecycle, type ProcessLike } from "../runtime/lifecycle.ts";
 import { makeLogger } from "../runtime/logger.ts";
 import { makeMetrics } from "../runtime/metrics.ts";
-import { type Central, centralLogin, makeCentral } from "../token-store/central.ts";
+import { centralLogin, makeCentral } from "../token-store/central.ts";
 import { saveHistory } from "../postgres/statements/history.ts";
 import { makePostgresStore } from "../token-store/postgres.ts";
 import { makeStatusStore } from "../token-store/status.ts";
@@ -56,10 +54,7 @@ export interface ServeEnvironment {
     extend(api: HttpsApp): void;
     /** Resolves when nothing is on its way that has to end well. */
     settled(): Promise<void>;
-    /** What stands before the boundaries in PostgreSQL. */
-    boundary(postgres: PostgresDriver): PostgresDriver;
-    /** What stands in for the gateway's ledger where there is no database. */
-    gateway: BoundaryDriver;
+    drivers: DriverOverrides;
   };
 }
 
@@ -119,17 +114,15 @@ const makeParts = (
   });
   const { resources } = watches;
   const stores = makeStores(base, issuer);
-  const databases = makePostgresDriver({ ...base, issuer, namespace: config.namespace });
-  const postgres = local?.boundary(databases) ?? databases;
   const events = makeEventRecorder({ ...base, controller: "fenceline", instance: replica });
   const shared = {
     ...base,
     leases: makeLeases(client),
     storeOf: stores.storeOf,
-    boundaries: makeBoundaries({
-      PostgreSQL: postgres.driver,
-      Gateway: makeGatewayBoundary(base, issuer, stores.central, local?.gateway),
-    }),
+    boundaries: startBoundaries(
+      { ...base, issuer, namespace: config.namespace, database: stores.central },
+      local?.drivers,
+    ),
   };
   const { central } = stores;
   const controller = makeController({
@@ -154,7 +147,6 @@ const makeParts = (
     cache,
     watches,
     stores,
-    postgres,
     events,
     shared,
     controller,
@@ -199,21 +191,6 @@ const addApi = (
     });
 };
 
-/** Of resources behind the gateway: their marks stand beside the ledger, in the installation's own database. */
-const makeGatewayBoundary = (
-  { clock, metrics }: Base,
-  issuer: string,
-  database: Central | undefined,
-  standIn: BoundaryDriver = async () => ({
-    kind: "unready",
-    reason: "BoundaryNotSupported",
-    message: "this installation has no database for the gateway's ledger: name one in its configuration",
-  }),
-): BoundaryDriver =>
-  database === undefined
-    ? standIn
-    : makeGatewayDriver({ database, issuer, clock, onEvicted: () => metrics.evictionsTotal.inc() });
-
 /** Metrics and health, on a port of their own. */
 const makeOps = ({ clock, random, log, metrics }: Base, watches: Watches, isEnding: () => boolean) =>
   makeOpsServer({
@@ -235,7 +212,7 @@ const makeOps = ({ clock, random, log, metrics }: Base, watches: Watches, isEndi
 /** What one replica does for all, for as long as it leads. Returns what ends it. */
 const campaign = (
   base: Base,
-  { controller, postgres, shared, cache, tasks, taskResources }: Parts,
+  { controller, shared, cache, tasks, taskResources }: Parts,
   { replica, certificates }: Place,
 ): (() => Promise<void>) => {
   const { config, random } = base;
@@ -251,7 +228,7 @@ const campaign = (
       await Promise.all([
         controller.run(signal),
         certificates.run(signal),
-        postgres.watch((resource) => controller.boundaryChanged(resource), signal),
+        shared.boundaries.watch((resource) => controller.boundaryChanged(resource), signal),
         releaseForEndedPods({ ...shared, namespaces, onPod }, signal),
         config.tasks &&
           runTasks({ ...shared, namespaces, tasks, observed: cache, resources: taskResources }, signal),
@@ -348,7 +325,7 @@ export const serve = async (config: ControllerConfig, environment: ServeEnvironm
     closeServers: () => Promise.all([api.close(), ops.close()]),
     async closeConnections() {
       await watching.end();
-      parts.postgres.end();
+      parts.shared.boundaries.end();
       await parts.stores.end();
       await transport.close();
     },

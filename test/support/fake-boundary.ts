@@ -1,5 +1,5 @@
 import type { BoundaryTrouble } from "../../src/boundary/access.ts";
-import type { BoundaryDriver } from "../../src/boundary/registry.ts";
+import type { BoundaryDriver } from "../../src/boundary/definition.ts";
 import type { Advance, Boundary } from "../../src/boundary/port.ts";
 import type { HolderId } from "../../src/core/lease.ts";
 import { noToken, type Token } from "../../src/core/token.ts";

@@ -174,7 +174,7 @@ spec:
                   properties:
                     type:
                       default: None
-                      description: "Where tokens are compared: None (default, nowhere: the guarantee is Advisory), PostgreSQL or Gateway."
+                      description: "System that enforces fencing tokens: PostgreSQL, Gateway or None (default; the guarantee is then Advisory)."
                       type: string
                       enum:
                         - None

@@ -305,18 +305,16 @@ spec:
         resources:
           - fencedresources
   variables:
-    - name: changed
-      expression: has(object.spec.boundary.postgresql) && (oldObject == null || !has(oldObject.spec.boundary.postgresql) || object.spec.boundary.postgresql != oldObject.spec.boundary.postgresql)
     - name: oldFloor
       expression: "oldObject == null ? 0 : int(oldObject.spec.tokens.floor)"
   validations:
-    - expression: "!variables.changed || !has(object.spec.boundary.postgresql.secretRef) || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.secretRef.name).check('get').allowed()"
-      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.secretRef.name + ', so it may not be named in spec.boundary.postgresql.secretRef: ask for the right to get it'"
-      message: whoever names a Secret in spec.boundary.postgresql.secretRef must be allowed to get it
+    - expression: "!object.?spec.?boundary.?postgresql.?secretRef.hasValue() || oldObject != null && has(oldObject.spec.boundary.postgresql) && object.spec.boundary.postgresql == oldObject.spec.boundary.postgresql || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.secretRef.name).check('get').allowed()"
+      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.secretRef.name + ', which spec.boundary.postgresql.secretRef references: request get permission on that Secret'"
+      message: referencing a Secret in spec.boundary.postgresql.secretRef requires get permission on that Secret
       reason: Forbidden
-    - expression: "!variables.changed || !has(object.spec.boundary.postgresql.adminSecretRef) || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.adminSecretRef.name).check('get').allowed()"
-      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.adminSecretRef.name + ', so it may not be named in spec.boundary.postgresql.adminSecretRef: ask for the right to get it'"
-      message: whoever names a Secret in spec.boundary.postgresql.adminSecretRef must be allowed to get it
+    - expression: "!object.?spec.?boundary.?postgresql.?adminSecretRef.hasValue() || oldObject != null && has(oldObject.spec.boundary.postgresql) && object.spec.boundary.postgresql == oldObject.spec.boundary.postgresql || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.adminSecretRef.name).check('get').allowed()"
+      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.adminSecretRef.name + ', which spec.boundary.postgresql.adminSecretRef references: request get permission on that Secret'"
+      message: referencing a Secret in spec.boundary.postgresql.adminSecretRef requires get permission on that Secret
       reason: Forbidden
     - expression: int(object.spec.tokens.floor) - variables.oldFloor <= 4294967296 || authorizer.group('fenceline.dev').resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()
       messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'"

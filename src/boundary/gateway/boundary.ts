@@ -11,7 +11,7 @@ import { noToken, type Token } from "../../core/token.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Boundary } from "../port.ts";
 import { makePostgresBoundary } from "../postgres/boundary.ts";
-import type { BoundaryDriver } from "../registry.ts";
+import type { BoundaryDriver } from "../definition.ts";
 
 export interface GatewayDriverDeps {
   /** That of the ledger, by a login that is a member of fenceline_issuer. */

@@ -9,35 +9,12 @@ import { openDatabase } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
 import { marks } from "../../postgres/statements/mark.ts";
 import { parseDatabaseUrl } from "../../postgres/url.ts";
-import type { KubeClient } from "../../kube/types.ts";
-import type { Clock } from "../../runtime/clock.ts";
-import type { Metrics } from "../../runtime/metrics.ts";
 import { type BoundaryConnection, type Connections, makeConnections } from "./connections.ts";
 import { inSecret, readCredential, type SecretRef } from "../../kube/database-login.ts";
 import { installGuard } from "./install.ts";
 import type { Boundary, Installed } from "../port.ts";
 import { makePostgresBoundary } from "./boundary.ts";
-import type { BoundaryDriver, Reached } from "../registry.ts";
-
-export interface PostgresDriverDeps {
-  client: Pick<KubeClient, "get">;
-  /** Identity of this cluster. */
-  issuer: string;
-  /** Where Fenceline's own service account is. */
-  namespace: string;
-  clock: Clock;
-  metrics: Pick<Metrics, "evictionsTotal">;
-}
-
-export interface PostgresDriver {
-  driver: BoundaryDriver;
-  /**
-   * Looks at all boundaries that were reached, in one question per database, and says which of them changed: closed,
-   * granted or refused something, went away or came back. Until `signal` is aborted.
-   */
-  watch(changed: (resource: `${string}/${string}`) => void, signal: AbortSignal): Promise<void>;
-  end(): void;
-}
+import type { DriverDeps, Reached, RunningDriver } from "../definition.ts";
 
 /** After so long those who block an advance are ended; its bound is 1 s more. */
 const evictAfterMs = 1_000;
@@ -57,7 +34,7 @@ interface ReachedBoundary {
   seen: string | undefined;
 }
 
-export const makePostgresDriver = (deps: PostgresDriverDeps): PostgresDriver => {
+export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
   const { client, clock, issuer, namespace: system, metrics } = deps;
   const connections: Connections = makeConnections(clock);
   const entries = new Map<string, ReachedBoundary>();

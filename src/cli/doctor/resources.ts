@@ -11,11 +11,11 @@ import {
   resourceLabelValue,
   sequenceName,
 } from "../../api/names.ts";
+import { findDefinition } from "../../boundary/registry.ts";
 import type { WallTime } from "../../core/time.ts";
 import { higher, noToken, parseToken } from "../../core/token.ts";
 import { keyOf } from "../../kube/leases.ts";
-import { inPsql, shellWord } from "../../postgres/sql.ts";
-import { tableText } from "../../postgres/statements/guard.ts";
+import { inPsql } from "../../postgres/sql.ts";
 import { grantTable, grantWorker, type TableLogins } from "../../postgres/statements/logins.ts";
 import { resourceView, secondsBetween, timeOf } from "../output/show.ts";
 import { span } from "../output/text.ts";
@@ -32,16 +32,6 @@ const ageOf = (text: string | undefined, now: WallTime): number => {
   return time === undefined ? 0 : secondsBetween(time, now);
 };
 
-/** For the database that the environment names; undefined where people do not install the guard. */
-const installCommand = (
-  key: string,
-  { advance, postgresql }: FencedResource["spec"]["boundary"],
-): string | undefined => {
-  if (postgresql === undefined || postgresql.manage) return undefined;
-  const tables = postgresql.tables.map((table) => `--table ${shellWord(tableText(table))}`);
-  return `fenceline guard install --resource ${key} ${tables.join(" ")} --mode ${postgresql.mode} --advance ${advance}`;
-};
-
 const conditionOf = ({ status }: FencedResource, type: string) =>
   status?.conditions?.find((condition) => condition.type === type);
 
@@ -54,7 +44,7 @@ const notReady = (code: CheckCode, resource: FencedResource): CheckFinding[] => 
   const key = keyOf(resource.metadata);
   const install =
     conditionOf(resource, "BoundaryGuarded")?.reason === "BoundaryNotInstalled"
-      ? installCommand(key, resource.spec.boundary)
+      ? findDefinition(resource.spec.boundary.type)?.installCommand(key, resource.spec.boundary)
       : undefined;
   const [, said = message, command = install ?? `fenceline describe ${key}`] =
     /^(.*)\. [^:]*: ((?:kubectl|psql) .*)$/.exec(message) ?? [];

@@ -2,6 +2,7 @@
 import { sequenceName } from "../../api/names.ts";
 import type { BoundaryAccess, BoundaryTrouble, ReadyBoundary } from "../../boundary/access.ts";
 import type { Refusals } from "../../boundary/port.ts";
+import { findDefinition } from "../../boundary/registry.ts";
 import { elapsed } from "../../core/time.ts";
 import type { Token } from "../../core/token.ts";
 import { type FencedLease, keyOf } from "../../kube/leases.ts";
@@ -20,7 +21,10 @@ const notInstalled = (message: string): BoundaryCheck => ({
 });
 
 /** Looks at the boundary, and installs the guard where it is missing and that is ours to do. */
-const check = async ({ boundary }: ReadyBoundary, signal: AbortSignal): Promise<BoundaryCheck> => {
+const check = async (
+  { boundary }: ReadyBoundary,
+  { resource, signal }: ReconcileContext,
+): Promise<BoundaryCheck> => {
   let marks = await boundary.marks(signal);
   if (marks.outcome === "missing" && boundary.install !== undefined) {
     const installed = await boundary.install(signal);
@@ -33,7 +37,7 @@ const check = async ({ boundary }: ReadyBoundary, signal: AbortSignal): Promise<
       return { kind: "marks", granted: marks.granted, refused: marks.refused, closing: marks.closing };
     case "missing":
       return notInstalled(
-        "the boundary does not know this resource: run fenceline guard install, or set manage: true",
+        `the boundary does not know this resource: ${findDefinition(resource.boundary.type)?.installHint}`,
       );
     case "issuer_mismatch":
       return { kind: "trouble", ...mismatch(marks.issuer) };
@@ -87,11 +91,11 @@ const countRefusals = ({ deps, memory, resource }: ReconcileContext, now: Refusa
   const before = memory.refused;
   memory.refused = now;
   if (before === undefined || now.stale < before.stale || now.missing < before.missing) return 0n;
-  // The gateway counts its own.
-  if (resource.boundary.type === "Gateway") return now.stale - before.stale;
-  const of = { boundary: "PostgreSQL" } as const;
-  deps.metrics.staleRejectionsTotal.inc(of, Number(now.stale - before.stale));
-  deps.metrics.missingTokenRejectionsTotal.inc(of, Number(now.missing - before.missing));
+  const boundary = findDefinition(resource.boundary.type)?.metricLabel;
+  if (boundary !== undefined) {
+    deps.metrics.staleRejectionsTotal.inc({ boundary }, Number(now.stale - before.stale));
+    deps.metrics.missingTokenRejectionsTotal.inc({ boundary }, Number(now.missing - before.missing));
+  }
   return now.stale - before.stale;
 };
 
@@ -110,13 +114,13 @@ export const readBoundary = async (
   context: ReconcileContext,
   lease: FencedLease | undefined,
 ): Promise<BoundarySeen> => {
-  const { memory, signal } = context;
+  const { memory } = context;
   const access = await guardOf(context, lease?.view.uid ?? "");
   if (access.kind !== "ready" || !isDue(context, access, lease))
     return { access, check: undefined, mark: undefined, refusedStale: 0n };
   // Cleared before the check: a change during it causes another one.
   memory.boundaryChanged = false;
-  const seen = await check(access, signal);
+  const seen = await check(access, context);
   if (seen.kind === "trouble") return { access, check: seen, mark: undefined, refusedStale: 0n };
   const refusedStale = countRefusals(context, seen.refused);
   memory.observations.refusedStale += Number(refusedStale);

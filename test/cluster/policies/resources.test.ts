@@ -46,7 +46,7 @@ const guarded = {
 };
 
 const unreadable = (secret: string, field: string) =>
-  `bob-of-${ns} may not get the Secret ${ns}/${secret}, so it may not be named in spec.boundary.postgresql.${field}: ask for the right to get it`;
+  `bob-of-${ns} may not get the Secret ${ns}/${secret}, which spec.boundary.postgresql.${field} references: request get permission on that Secret`;
 
 describe("whoever names a Secret must be allowed to get it", () => {
   test("when it is made", async () => {

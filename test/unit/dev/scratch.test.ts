@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import type { PostgresDriver } from "../../../src/boundary/postgres/driver.ts";
+import type { RunningDriver } from "../../../src/boundary/definition.ts";
 import { unissued } from "../../../src/boundary/port.ts";
 import type { ResourceSpec } from "../../../src/core/resource.ts";
 import { noToken, type Token } from "../../../src/core/token.ts";
 import { makeScratch } from "../../../src/dev/scratch.ts";
 
 test("who watches it hears of a raised mark and of a refused write, and of nothing else", async () => {
-  const databases: PostgresDriver = {
+  const databases: RunningDriver = {
     driver: async () => ({ kind: "unready", reason: "SecretMissing", message: "" }),
     watch: () => new Promise(() => {}),
     end: () => {},
@@ -14,7 +14,7 @@ test("who watches it hears of a raised mark and of a refused write, and of nothi
   const scratch = makeScratch();
   const standIn = scratch.inPlaceOf(databases);
   const heard: string[] = [];
-  void standIn.watch((resource) => heard.push(resource), new AbortController().signal);
+  void standIn.watch?.((resource) => heard.push(resource), new AbortController().signal);
   const reached = await standIn.driver({ namespace: "shop", name: "orders" } as ResourceSpec, {});
   if (reached.kind !== "reached") throw new Error("it is there for every resource without a Secret");
   const { boundary } = reached;

@@ -1,0 +1,47 @@
+/** What a boundary type supplies to the rest of Fenceline. */
+import type { BoundarySpec } from "../api/boundary-spec.ts";
+import type { ResourceSpec } from "../core/resource.ts";
+import type { KubeClient } from "../kube/types.ts";
+import type { Database } from "../postgres/database.ts";
+import type { Clock } from "../runtime/clock.ts";
+import type { Metrics } from "../runtime/metrics.ts";
+import type { BoundaryTrouble, FindOptions } from "./access.ts";
+import type { Boundary } from "./port.ts";
+
+/** `through` identifies the credential that reached the boundary, such as a Secret's uid and resourceVersion. */
+export type Reached =
+  | { kind: "reached"; boundary: Boundary; through: string }
+  | ({ kind: "unready" } & BoundaryTrouble);
+
+/** Connects to the boundary of a resource. A driver may cache connections until the spec changes. */
+export type BoundaryDriver = (resource: ResourceSpec, options: FindOptions) => Promise<Reached>;
+
+export interface DriverDeps {
+  client: Pick<KubeClient, "get">;
+  /** Identity of this cluster. */
+  issuer: string;
+  /** Namespace of the controller's service account. */
+  namespace: string;
+  clock: Clock;
+  metrics: Pick<Metrics, "evictionsTotal">;
+  /** The installation's own database, if one is configured. */
+  database?: (Pick<Database, "run"> & { where(): Promise<string> }) | undefined;
+}
+
+/** A driver with the connections and background work that it owns. */
+export interface RunningDriver {
+  driver: BoundaryDriver;
+  /** Reports boundaries whose state changed, until `signal` aborts. Without it, only the periodic check detects changes. */
+  watch?(changed: (resource: `${string}/${string}`) => void, signal: AbortSignal): Promise<void>;
+  end?(): void;
+}
+
+export interface BoundaryDefinition {
+  start(deps: DriverDeps): RunningDriver;
+  /** The `boundary` label under which the controller exports rejections; undefined if the boundary exports them itself. */
+  metricLabel: string | undefined;
+  /** The remedy that the BoundaryNotInstalled condition gives. */
+  installHint: string;
+  /** The command that `doctor` suggests for a missing guard; undefined if the controller installs the guard. */
+  installCommand(resource: string, spec: BoundarySpec): string | undefined;
+}

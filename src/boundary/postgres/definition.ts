@@ -1,0 +1,15 @@
+import { shellWord } from "../../postgres/sql.ts";
+import { tableText } from "../../postgres/statements/guard.ts";
+import type { BoundaryDefinition } from "../definition.ts";
+import { makePostgresDriver } from "./driver.ts";
+
+export const postgresDefinition: BoundaryDefinition = {
+  start: makePostgresDriver,
+  metricLabel: "PostgreSQL",
+  installHint: "run fenceline guard install, or set manage: true",
+  installCommand(resource, { advance, postgresql }) {
+    if (postgresql === undefined || postgresql.manage) return undefined;
+    const tables = postgresql.tables.map((table) => `--table ${shellWord(tableText(table))}`);
+    return `fenceline guard install --resource ${resource} ${tables.join(" ")} --mode ${postgresql.mode} --advance ${advance}`;
+  },
+};
