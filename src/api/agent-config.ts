@@ -17,8 +17,7 @@
  */
 import type { Environment } from "./environment.ts";
 
-export const agentContainer = "fenceline-agent";
-export const gateContainer = "fenceline-gate";
+export { agentContainer, gateContainer } from "../core/pod-roles.ts";
 
 /** With which the agent of an attempt at a task ends where its resource was lost: the work does not count, whatever the app ends with. */
 export const lostExitCode = 122;

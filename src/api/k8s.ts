@@ -48,13 +48,21 @@ export const webhookConfigurationSchema = z.looseObject({
 });
 export type WebhookConfiguration = z.infer<typeof webhookConfigurationSchema>;
 
-/** Only what says whether a container has ended. */
+/** The fields that `classifyPod` reads. */
 const containerStatusSchema = z.object({
   name: z.string(),
   restartCount: z.int().optional(),
+  started: z.boolean().optional(),
   state: z
-    .object({ terminated: z.object({ exitCode: z.int(), finishedAt: z.string().nullish() }).optional() })
+    .object({
+      waiting: z.object({ reason: z.string().optional(), message: z.string().optional() }).optional(),
+      running: z.object({}).optional(),
+      terminated: z
+        .object({ exitCode: z.int(), reason: z.string().optional(), finishedAt: z.string().nullish() })
+        .optional(),
+    })
     .optional(),
+  lastState: z.object({ terminated: z.object({}).optional() }).optional(),
 });
 
 const containerNameSchema = z.object({
@@ -86,15 +94,6 @@ const conditionsSchema = z
   .array(z.object({ type: z.string(), status: z.string(), reason: z.string().optional() }))
   .optional();
 
-const workStatusSchema = containerStatusSchema.extend({
-  state: z
-    .object({
-      running: z.object({}).optional(),
-      terminated: z.object({ exitCode: z.int() }).optional(),
-    })
-    .optional(),
-});
-
 /** A pod of an attempt at a task: also who ended it, where that was not the app. */
 export const attemptPodSchema = podSchema.extend({
   status: z
@@ -102,8 +101,8 @@ export const attemptPodSchema = podSchema.extend({
       phase: z.string().optional(),
       reason: z.string().optional(),
       conditions: conditionsSchema,
-      initContainerStatuses: z.array(workStatusSchema).optional(),
-      containerStatuses: z.array(workStatusSchema).optional(),
+      initContainerStatuses: z.array(containerStatusSchema).optional(),
+      containerStatuses: z.array(containerStatusSchema).optional(),
     })
     .optional(),
 });

@@ -1,0 +1,181 @@
+/**
+ * The pod lifecycle, shared by the webhook, the controllers, the agent and the CLI. The first matching row applies.
+ *
+ * | state | the kubelet reports | the lease |
+ * | --- | --- | --- |
+ * | Finished | the application has ended for good, and no sidecar of the pod's own is running | is released |
+ * | Draining | the application has ended for good, and a sidecar is still running | is kept |
+ * | Stuck | a required container cannot run: image pull, crash loop, invalid configuration | is yielded after a bound |
+ * | Gated | the start gate is holding back a container | is acquired again |
+ * | Running | an application container is running | is kept |
+ * | Waiting | the agent has not let the pod proceed yet | is being acquired |
+ * | Starting | anything else: init containers, image pulls, a restart | is kept |
+ *
+ * Only container statuses prove that work has ended. The phase alone does not: it is also set for unreachable nodes.
+ */
+import { assignRoles, type ContainerRole, type PodLayout, startGateVolume } from "./pod-roles.ts";
+
+export const podStates = [
+  "Finished",
+  "Draining",
+  "Stuck",
+  "Gated",
+  "Running",
+  "Waiting",
+  "Starting",
+] as const;
+export type PodState = (typeof podStates)[number];
+
+interface ContainerFacts {
+  name: string;
+  restartPolicy?: string | undefined;
+  restartPolicyRules?: readonly unknown[] | undefined;
+}
+
+interface ContainerStatusFacts {
+  name: string;
+  restartCount?: number | undefined;
+  started?: boolean | undefined;
+  state?:
+    | {
+        waiting?: { reason?: string | undefined; message?: string | undefined } | undefined;
+        running?: object | undefined;
+        terminated?: { exitCode: number; reason?: string | undefined } | undefined;
+      }
+    | undefined;
+  lastState?: { terminated?: object | undefined } | undefined;
+}
+
+/** The fields of a Kubernetes Pod that {@link classifyPod} reads. */
+export type PodFacts = PodLayout<ContainerFacts> & {
+  spec: { restartPolicy?: string | undefined };
+  status?:
+    | {
+        phase?: string | undefined;
+        initContainerStatuses?: readonly ContainerStatusFacts[] | undefined;
+        containerStatuses?: readonly ContainerStatusFacts[] | undefined;
+      }
+    | undefined;
+};
+
+export interface PodLifecycle {
+  state: PodState;
+  /** Whether an application container has ever started. */
+  started: boolean;
+  /** With `Finished` and `Draining`. The exit codes of sidecars, proxies and the agent do not count. */
+  outcome?: "Succeeded" | "Failed";
+  /** With `Stuck` and the outcome `Failed`: the container at fault and the kubelet's reason, such as `OOMKilled`. */
+  cause?: { container: string; role: ContainerRole; reason: string };
+  /** The running containers that receive the token, as `name/restartCount`. */
+  running: string[];
+  /** Whether a container that receives the token has yet to start or restart. */
+  pending: boolean;
+  /** Whether the application is restarted whenever it exits, as in a Deployment. */
+  longRunning: boolean;
+}
+
+export const crashLoop = "CrashLoopBackOff";
+
+/** The waiting reasons of a normal start. Every other reason is an error. */
+const startingReasons: ReadonlySet<string> = new Set(["ContainerCreating", "PodInitializing"]);
+
+const observeContainers = (pod: PodFacts) => {
+  const { phase, initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
+  const statuses = new Map([...initContainerStatuses, ...containerStatuses].map((each) => [each.name, each]));
+  const isTerminal = phase === "Succeeded" || phase === "Failed";
+  return assignRoles(pod).map(({ container, role, fenced, list }) => {
+    const { name, restartPolicy = pod.spec.restartPolicy ?? "Always", restartPolicyRules = [] } = container;
+    const { state = {}, lastState, restartCount = 0, started } = statuses.get(name) ?? {};
+    const { waiting, running, terminated } = state;
+    const runsOnce = list === "initContainers" && container.restartPolicy !== "Always";
+    const isFinalExit =
+      restartPolicyRules.length === 0 &&
+      (restartPolicy === "Never" ||
+        ((runsOnce || restartPolicy === "OnFailure") && terminated?.exitCode === 0));
+    const ended = terminated !== undefined && (isTerminal || isFinalExit);
+    const gated = waiting?.message?.includes(`"${startGateVolume}"`) === true;
+    // For part of each back-off period the kubelet reports the last exit instead of a waiting reason.
+    const reason = terminated !== undefined && !ended && restartCount > 0 ? crashLoop : waiting?.reason;
+    return {
+      name,
+      role,
+      fenced,
+      runsOnce,
+      restartPolicy,
+      restartCount,
+      ended,
+      gated,
+      running: running !== undefined,
+      hasRun: (running ?? terminated ?? lastState?.terminated) !== undefined || restartCount > 0,
+      passed: runsOnce ? ended : started === true,
+      failure: ended && terminated.exitCode !== 0 ? (terminated.reason ?? "Error") : undefined,
+      obstacle: reason === undefined || gated || startingReasons.has(reason) ? undefined : reason,
+    };
+  });
+};
+
+type ObservedContainer = ReturnType<typeof observeContainers>[number];
+
+const findCause = (
+  containers: readonly ObservedContainer[],
+  field: "failure" | "obstacle",
+): PodLifecycle["cause"] =>
+  containers.flatMap(({ name, role, [field]: reason }) =>
+    reason === undefined ? [] : [{ container: name, role, reason }],
+  )[0];
+
+/** Places a pod in the state table above. */
+export const classifyPod = (pod: PodFacts): PodLifecycle => {
+  const all = observeContainers(pod);
+  const application = all.filter(({ role }) => role === "application");
+  const fenced = all.filter((each) => each.fenced);
+  const started = application.some(({ hasRun }) => hasRun);
+  const isRunning = application.some(({ running }) => running);
+  const facts = {
+    started,
+    running: fenced
+      .filter(({ running }) => running)
+      .map(({ name, restartCount }) => `${name}/${restartCount}`),
+    pending: fenced.some(({ running, ended }) => !running && !ended),
+    longRunning: application.some((each) => each.fenced && each.restartPolicy === "Always"),
+  };
+
+  const initFailure = isRunning
+    ? undefined
+    : findCause(
+        all.filter(({ runsOnce }) => runsOnce),
+        "failure",
+      );
+  if (initFailure !== undefined || application.every(({ ended }) => ended)) {
+    const cause = initFailure ?? findCause(application, "failure");
+    return {
+      ...facts,
+      pending: false,
+      state: all.some(({ role, running }) => role === "sidecar" && running) ? "Draining" : "Finished",
+      ...(cause === undefined ? { outcome: "Succeeded" } : { outcome: "Failed", cause }),
+    };
+  }
+
+  // A broken helper container matters only while the application is not running.
+  const required = all.filter((each) => (isRunning ? each.fenced : each.role !== "agent"));
+  const cause = findCause(required, "obstacle");
+  if (cause !== undefined) return { ...facts, state: "Stuck", cause };
+  if (all.some(({ gated }) => gated)) return { ...facts, state: "Gated" };
+  if (isRunning) return { ...facts, state: "Running" };
+  const isWaiting = !started && all.some(({ role, passed }) => role === "agent" && !passed);
+  return { ...facts, state: isWaiting ? "Waiting" : "Starting" };
+};
+
+const explanations: Readonly<Record<PodState, string>> = {
+  Finished: "the application has exited",
+  Draining: "the application has exited and its sidecars are shutting down",
+  Stuck: "the application cannot run",
+  Gated: "a container is held back until the lease is acquired",
+  Running: "the application is running",
+  Waiting: "the agent has not let the application start yet",
+  Starting: "the application is not running yet",
+};
+
+/** For messages: `Stuck (container app: ImagePullBackOff)`. */
+export const describePod = ({ state, cause }: PodLifecycle): string =>
+  `${state} (${cause === undefined ? explanations[state] : `container ${cause.container}: ${cause.reason}`})`;
