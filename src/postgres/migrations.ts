@@ -75,4 +75,11 @@ export const migrations: readonly Migration[] = [
     ],
     applied: hasColumn("effect", "version"),
   },
+  {
+    version: 4,
+    name: "reconciliation log",
+    breaking: false,
+    statements: [statement(4, "decision", "effect_decide", "take_decisions")],
+    applied: hasColumn("decision", "reported"),
+  },
 ];

@@ -40,7 +40,7 @@ const everything = [
       has_function_privilege('fenceline_issuer', p.oid, 'EXECUTE'), has_function_privilege('fenceline_admin', p.oid, 'EXECUTE')
     from pg_proc p where p.pronamespace = 'fenceline'::regnamespace 
       and p.proname not in ('acts_as', 'add_resource', 'effect', 'effects', 'effect_write', 'effect_decide', 'effect_claim',
-        'save_checkpoint', 'read_checkpoint', 'checkpoints', 'save_history', 'history') order by 1`,
+        'save_checkpoint', 'read_checkpoint', 'checkpoints', 'save_history', 'history', 'take_decisions') order by 1`,
 ] as const;
 
 test("a database of version 1 is whole after the upgrade, and works before it", async () => {
@@ -79,7 +79,7 @@ test("a database of version 1 is whole after the upgrade, and works before it", 
   );
   expect((await findBypasses(issuer, held.resource)).filter(({ state }) => state === "open")).toEqual([]);
 
-  expect(await migrate(db.open("postgres"))).toEqual([2, 3]);
+  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4]);
   expect(await look()).toEqual(before);
   for (const { resource } of [held, once, free, { resource: "shop/parts" }])
     expect(
@@ -115,7 +115,7 @@ test("what a superuser installed is upgraded by one", async () => {
   await expect(migrate(owner)).rejects.toThrow(
     /a superuser installed the guard.*: run fenceline guard install as a superuser/,
   );
-  expect(await migrate(db.open("postgres"))).toEqual([2, 3]);
+  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4]);
   expect(await kinds()).not.toContain("version");
   expect(await migrate(owner)).toEqual([]);
   await owner.end();
@@ -134,4 +134,32 @@ test("a copy that version 1 made, whose numbers are of other tables, can be free
   await database.end();
   const { rowCount } = await server.admin((client) => client.query(`update ${table} set v = 'x'`), copy);
   expect(rowCount).toBe(3);
+});
+
+test("upgrading from version 3 keeps effects, and then logs each reconciliation with its time", async () => {
+  await using db = await fencedDatabase(server, migrations.slice(0, 3));
+  const { resource } = await db.guarded(42);
+  const worker = await db.as("worker");
+  const charge = (id: string, send: () => Promise<string>) =>
+    runEffect(worker, { resource, token: 42n }, { name: "charge", id }, send);
+  await charge("paid", async () => "receipt");
+  await expect(charge("lost", () => Promise.reject(new Error("timeout")))).rejects.toMatchObject({
+    code: "effect_unknown",
+  });
+
+  expect(await migrate(db.open("postgres"))).toEqual([4]);
+  expect(await charge("paid", async () => "second receipt")).toMatchObject({ value: "receipt" });
+  const decide = (reason: string) =>
+    db.admin.query("select fenceline.effect_decide($1, 'charge', 'lost', 2, 'succeeded', $2)", [
+      resource,
+      reason,
+    ]);
+  await expect(decide("  ")).rejects.toThrow("invalid_request");
+  await decide("found in the dashboard");
+  const take = async () =>
+    (await db.admin.query("select * from fenceline.take_decisions($1)", [resource])).rows;
+  expect(await take()).toMatchObject([
+    { id: "lost", decision: { state: "succeeded", at: expect.stringMatching(/^\d{4}-.+Z$/) } },
+  ]);
+  expect(await take()).toEqual([]);
 });
