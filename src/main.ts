@@ -63,6 +63,8 @@ export const main = async (): Promise<void> => {
     if (serves) endInOrder();
     else process.exit(0);
   });
+  // A closed terminal or pipe must not end `exec` before it has stopped its command.
+  process.stderr.on("error", () => {});
   const { runCli } = await import("./cli/main.ts");
   process.exitCode = await runCli({
     argv: process.argv.slice(2),

@@ -1,13 +1,13 @@
 /**
- * `fenceline exec`: a command that runs only while its right is held.
+ * `fenceline exec`: runs a command only while its lease is held.
  *
- * | state | grant | no grant | signal | command ends | right lost |
+ * | state | grant | no grant | signal | command exits | lease lost |
  * | --- | --- | --- | --- | --- | --- |
  * | waiting | running | 121 … 124 | give up, 128+n | – | 122 |
- * | running | – | – | handed on | what it left is stopped, its task told, release, its code | stop it, 122 |
- * | stopping | – | – | handed on | 122 | – |
+ * | running | – | – | forwarded | stop descendants, report to the task, release, its code | stopping |
+ * | stopping | – | – | forwarded; SIGINT kills | 122 | – |
  *
- * The command is stopped before the right is given back: after the release another one may hold it.
+ * Descendants are stopped before the release, because another holder may start right after it.
  */
 import { guaranteeMeaning } from "../../api/names.ts";
 import { hostname } from "node:os";
@@ -20,11 +20,12 @@ import { insist } from "../../holder/task-client.ts";
 import type { WaitEnd } from "../../holder/wait.ts";
 import { silentLogger } from "../../runtime/logger.ts";
 import { beginAttempt } from "../attempt.ts";
-import { type Running, runCommand } from "../command.ts";
+import { isUnderNohup, type Running, runCommand } from "../command.ts";
 import { type CoordinatorAccess, type CoordinatorFlags, reach, valueOf } from "../coordinator.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError, exitCode, signalCode } from "../errors.ts";
 import { printable } from "../output/text.ts";
+import { listInheritedDescriptors } from "../process/descriptors.ts";
 
 export interface ExecFlags extends CoordinatorFlags {
   resource?: string;
@@ -40,7 +41,7 @@ export interface ExecFlags extends CoordinatorFlags {
 /** How long a coordinator that never answered is believed in, in milliseconds. */
 const contactMs = 10_000;
 
-const handedOn = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
+const forwardedSignals = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
 
 const secondsOf = (flag: string, text: string): number => {
   const seconds = /^\d{1,7}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
@@ -81,11 +82,12 @@ export const exec = async (flags: ExecFlags, argv: readonly string[], deps: CliD
   const graceMs = secondsOf("--grace", flags.grace) * 1000;
   const waitMs =
     flags.wait === undefined ? undefined : flags.wait === false ? 0 : secondsOf("--wait", flags.wait) * 1000;
+  const descriptors = listInheritedDescriptors();
   const access = await reach(flags, name.split("/")[0] ?? "", deps);
   try {
     const { task } = flags;
     const resource = task === undefined ? name : await resourceOf(task, access, deps);
-    return await hold({ resource, task, command, label, graceMs, waitMs, access }, deps);
+    return await hold({ resource, task, command, descriptors, label, graceMs, waitMs, access }, deps);
   } finally {
     await access.close();
   }
@@ -100,6 +102,7 @@ interface Plan {
   resource: string;
   task: string | undefined;
   command: readonly string[];
+  descriptors: readonly number[];
   label: string;
   graceMs: number;
   waitMs: number | undefined;
@@ -115,20 +118,26 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
   let interrupted: NodeJS.Signals | undefined;
   const giveUp = new AbortController();
   const onSignal = (signal: NodeJS.Signals): void => {
-    if (running !== undefined) return running.signal(signal);
+    if (signal === "SIGHUP" && isUnderNohup(deps.env)) return;
+    if (running !== undefined) return void running.forward(signal);
     interrupted ??= signal;
     giveUp.abort();
   };
-  // A stopped exec cannot renew: its command stops with it, and both go on together.
-  const onStop = (): void => {
-    running?.signal("SIGSTOP");
+  // A suspended exec cannot renew, so its command is suspended with it.
+  let suspending = false;
+  const suspend = async (): Promise<void> => {
+    if (suspending) return;
+    suspending = true;
+    await running?.suspend();
     process.kill(process.pid, "SIGSTOP");
   };
+  const onStop = (): void => void suspend();
   const onContinue = (): void => {
     holding.view();
-    running?.signal("SIGCONT");
+    suspending = false;
+    running?.resume();
   };
-  for (const signal of handedOn) process.on(signal, onSignal);
+  for (const signal of forwardedSignals) process.on(signal, onSignal);
   process.on("SIGTSTP", onStop);
   process.on("SIGCONT", onContinue);
 
@@ -152,17 +161,17 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
       say(`open effects of owners before: ${end.openEffects}: see fenceline effects list ${resource}`);
     return await run(plan, end.token, holding, say, deps, (started) => {
       running = started;
-      if (interrupted !== undefined) started.signal(interrupted);
+      if (interrupted !== undefined) void started.forward(interrupted);
     });
   } finally {
-    for (const signal of handedOn) process.off(signal, onSignal);
+    for (const signal of forwardedSignals) process.off(signal, onSignal);
     process.off("SIGTSTP", onStop);
     process.off("SIGCONT", onContinue);
   }
 };
 
 const run = async (
-  { resource, task, command, graceMs, access }: Plan,
+  { resource, task, command, descriptors, graceMs, access }: Plan,
   token: Token,
   holding: HolderAttempt,
   say: (text: string) => void,
@@ -189,7 +198,10 @@ const run = async (
   const own = { FENCELINE_TOKEN: token.toString(), FENCELINE_RESOURCE: resource };
   let running: Running;
   try {
-    running = await runCommand(command, { ...deps, env: { ...deps.env, ...own, ...attempt?.env } });
+    running = await runCommand(command, descriptors, {
+      ...deps,
+      env: { ...deps.env, ...own, ...attempt?.env },
+    });
   } catch (error) {
     await attempt?.end(exitCode("usage", true));
     await holding.release();
@@ -198,8 +210,12 @@ const run = async (
   onStart(running);
   const first = await Promise.race([running.exited, lost]);
   if (first !== "lost" && holding.view().state !== "lost" && running.alive())
-    say("the command ended and left processes behind: stopping them before the right is given back");
-  if (running.alive()) await running.stop(graceMs);
+    say("the command ended and left processes behind: stopping them before releasing the lease");
+  const survivors = running.alive() ? await running.stop(graceMs) : [];
+  if (survivors.length > 0)
+    say(
+      `could not stop PID ${survivors.join(", ")} (another user's, or blocked in the kernel): stop it manually`,
+    );
   const how = holding.view().state === "lost" ? "lost" : first;
   const code = await attempt?.end(how);
   const isLost = holding.view().state === "lost";

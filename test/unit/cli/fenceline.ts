@@ -26,10 +26,15 @@ export const endAll = (): void => {
 };
 
 /** The real process. Nothing of this one's environment is handed on but where programs are found. */
-export const fenceline = (args: readonly string[], env: Record<string, string> = {}): Run => {
-  const child = spawn(process.execPath, [script, ...args], {
+export const fenceline = (
+  args: readonly string[],
+  env: Record<string, string> = {},
+  launcher: readonly string[] = [],
+): Run => {
+  const [file = "", ...words] = [...launcher, process.execPath, script, ...args];
+  const child = spawn(file, words, {
     env: { PATH: process.env["PATH"], HOME: "/nonexistent", ...env },
-    stdio: ["ignore", "pipe", "pipe"],
+    stdio: [launcher.length === 0 ? "ignore" : "pipe", "pipe", "pipe"],
   });
   live.add(child);
   let stdout = "";
@@ -57,21 +62,26 @@ export const exec = (
   coordinator: ScriptedCoordinator,
   command: readonly string[],
   flags: readonly string[] = [],
+  launcher: readonly string[] = [],
 ): Run =>
-  fenceline([
-    "exec",
-    "--resource",
-    "shop/orders",
-    "--server",
-    coordinator.server,
-    "--ca-file",
-    coordinator.caFile,
-    "--token-file",
-    coordinator.tokenFile,
-    ...flags,
-    "--",
-    ...command,
-  ]);
+  fenceline(
+    [
+      "exec",
+      "--resource",
+      "shop/orders",
+      "--server",
+      coordinator.server,
+      "--ca-file",
+      coordinator.caFile,
+      "--token-file",
+      coordinator.tokenFile,
+      ...flags,
+      "--",
+      ...command,
+    ],
+    {},
+    launcher,
+  );
 
 /** Whether a process is there and not only waiting to be reaped. */
 export const isAlive = async (pid: number): Promise<boolean> => {
