@@ -1,16 +1,15 @@
 /** JSON over HTTPS with kept connections, on node:https alone: small enough for an agent. */
-import { Agent, request as httpsRequest, type RequestOptions } from "node:https";
-import type { Duplex } from "node:stream";
-import { connect } from "node:tls";
-import { machineAuthorities } from "../tls/authorities.ts";
-import { fs } from "../builtin.ts";
+import { type Agent, request as httpsRequest, type RequestOptions } from "node:https";
 import type { Clock } from "../clock.ts";
-import { messageOf } from "../../core/message.ts";
+import {
+  type CredentialOptions,
+  type Destination,
+  followCredentials,
+  makeConnector,
+  NoAnswer,
+} from "./connector.ts";
 
-/** No whole answer: the request may or may not have been done. */
-export class NoAnswer extends Error {
-  override readonly name = "NoAnswer";
-}
+export { bearerPattern, NoAnswer } from "./connector.ts";
 
 export interface JsonAnswer {
   status: number;
@@ -37,91 +36,28 @@ export interface HttpClient {
   close(): void;
 }
 
-export interface HttpClientOptions {
-  /** `https://host:port`. */
-  server: string;
-  /** Certificates to trust, PEM; read again when it changed. Left out: those that this machine trusts. */
-  caFile?: string | undefined;
-  /** The same as a text. */
-  ca?: string | undefined;
-  /** Where the way to the server leads through something else: a connection to it. */
-  dial?: (() => Promise<Duplex>) | undefined;
-  /** The bearer token; read again when it changed. */
-  bearerFile?: string | undefined;
-  /** Instead of a file: asked for the bearer token before each request; may throw {@link NoAnswer}. */
-  bearer?: (() => Promise<string>) | undefined;
+export interface HttpClientOptions extends Destination, CredentialOptions {
   clock: Clock;
 }
 
 /** Answers of the coordinator are a few hundred bytes; what is larger comes from somebody else. */
 const largestAnswer = 1024 * 1024;
 
-/** One word that a header can hold, or nothing: an empty file is one that is being written. */
-export const bearerPattern = /^[!-~]*$/;
-
-/** The content of a file that others replace now and then; of a pipe, what came out of it once. */
-const follow = (file: string | undefined, what: string): (() => string | undefined) => {
-  let known: { version: string; text: string } | undefined;
-  return () => {
-    if (file === undefined) return undefined;
-    try {
-      const found = fs.statSync(file);
-      const version = found.isFIFO() ? "pipe" : `${found.mtimeMs}/${found.ino}/${found.size}`;
-      if (known?.version !== version) known = { version, text: fs.readFileSync(file, "utf8").trim() };
-    } catch (error) {
-      const why = messageOf(error);
-      throw new NoAnswer(`cannot read the ${what} ${file}: ${why}`, { cause: error });
-    }
-    return known.text;
-  };
-};
-
-export const makeHttpClient = (options: HttpClientOptions): HttpClient => {
-  const { server, caFile, bearerFile, clock, dial } = options;
-  const readBearer = options.bearer ?? follow(bearerFile, "token file");
-  const readCa = options.ca === undefined ? follow(caFile, "CA file") : () => options.ca;
-  const base = new URL(server);
-  if (base.protocol !== "https:") throw new Error(`${server} is no https:// address`);
-  let agent: { ca: string | undefined; pool: Agent } | undefined;
-
-  /** One pool per CA: connections made under an old one are given up with it. */
-  const poolFor = (ca: string | undefined): Agent => {
-    if (agent && agent.ca === ca) return agent.pool;
-    const old = agent?.pool;
-    agent = {
-      ca,
-      // Without a limit on what is under way: a renewal must not queue behind those that wait for other resources.
-      pool: new Agent({
-        keepAlive: true,
-        maxFreeSockets: 8,
-        minVersion: "TLSv1.2",
-        ca: ca || machineAuthorities(),
-      }),
-    };
-    if (dial !== undefined)
-      agent.pool.createConnection = (given, callback) => {
-        const connected = callback as (error: Error | null, socket?: Duplex) => void;
-        dial().then((socket) => connected(null, connect({ ...(given as object), socket })), connected);
-        return undefined;
-      };
-    old?.destroy();
-    return agent.pool;
-  };
+export const makeHttpClient = (
+  options: HttpClientOptions,
+  credentials = followCredentials(options),
+): HttpClient => {
+  const { clock } = options;
+  const connector = makeConnector(options, credentials);
 
   const send = async (given: JsonRequest, signal?: AbortSignal): Promise<JsonAnswer> => {
-    const ca = readCa();
-    const bearer = await readBearer();
-    if (bearer !== undefined && !bearerPattern.test(bearer))
-      throw new NoAnswer(`${bearerFile ?? "what names the caller"} holds no bearer token`);
+    const { target, bearer } = await connector.prepare(given.path);
     const body = given.body === undefined ? undefined : JSON.stringify(given.body);
-    const pool = poolFor(ca);
+    const pool = target.agent;
     if (given.anew) dropIdle(pool);
     const options: RequestOptions = {
-      agent: pool,
+      ...target,
       method: given.method,
-      host: base.hostname.replace(/^\[|\]$/g, ""),
-      port: base.port || 443,
-      path: `${base.pathname.replace(/\/$/, "")}${given.path}`,
       headers: {
         accept: "application/json",
         ...(body === undefined
@@ -139,7 +75,7 @@ export const makeHttpClient = (options: HttpClientOptions): HttpClient => {
     }
   };
 
-  return { send, close: () => agent?.pool.destroy() };
+  return { send, close: () => connector.close() };
 };
 
 /** Where one connection was dead, those that lie idle beside it are not tried one after the other. */
