@@ -1,23 +1,26 @@
 /**
- * Calls to others that must not happen twice: a payment, a mail, an order at a supplier. The other side cannot compare
- * tokens; the ledger in your own database can, before anything leaves.
+ * External side effects that must not happen twice, such as a payment or an email. The provider cannot check fencing
+ * tokens, so a ledger in your own database checks them before each request is sent.
  *
- * | what happened | what follows |
+ * | situation | result |
  * | --- | --- |
- * | a higher token was granted | StaleToken: nothing left |
- * | it was done before, by whomever | the recorded answer, `replayed` |
- * | the other side said no | EffectError `effect_rejected`, now and later; `again: true` sends it anew |
- * | no answer, or its sender died | EffectError `effect_unknown`: never sent again by itself |
+ * | a higher token was granted | StaleToken; nothing is sent |
+ * | the effect already succeeded | the recorded result, with `replayed` |
+ * | the provider rejected it | EffectError `effect_rejected`, until it is sent with `again: true` |
+ * | no response, or the sender died | EffectError `effect_unknown`; resent only within `honouredForMs` |
  */
 import type { EffectState } from "../core/effect.ts";
+import { FencelineError } from "../core/error.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { digestOf } from "../ledger/digest.ts";
-import { makePostgresLedger, type Queryable } from "../ledger/postgres.ts";
+import { makePostgresLedger } from "../ledger/postgres.ts";
 import { type Answer, type EffectName, type LedgerEntry, missingValue, standingOf } from "../ledger/port.ts";
 import { runEffect as run, type SendResult } from "../ledger/run.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
 import type { Fence } from "./fence.ts";
-import { fenceRefusal, olderSchema } from "./refusal.ts";
+import { queryableOf } from "./queryable.ts";
+import { fenceRefusal } from "./refusal.ts";
+import { olderSchema } from "./sql-errors.ts";
 import { isInTransaction } from "./transaction.ts";
 
 /** Why an effect did not come to a recorded success. */
@@ -31,7 +34,7 @@ export type EffectCode =
   | "idempotency_key_reused";
 
 /** The effect was not carried out by this call. `code` says what is known of it. */
-export class EffectError extends Error {
+export class EffectError extends FencelineError {
   override readonly name = "EffectError";
   readonly code: EffectCode;
   /** What the other side said, where it said something. */
@@ -44,8 +47,9 @@ export class EffectError extends Error {
 }
 
 /** Thrown by `send`: the other side looked at it and said no, and nothing happened there. */
-export class Rejected extends Error {
+export class Rejected extends FencelineError {
   override readonly name = "Rejected";
+  readonly code = "rejected";
   readonly answer: unknown;
   constructor(answer?: unknown) {
     super("the other side said no");
@@ -54,8 +58,9 @@ export class Rejected extends Error {
 }
 
 /** Thrown by `send`: surely nothing happened, as where no connection was made. The next call sends it again. */
-export class NotSent extends Error {
+export class NotSent extends FencelineError {
   override readonly name = "NotSent";
+  readonly code = "not_sent";
   constructor(cause?: unknown) {
     super("nothing was sent", { cause });
   }
@@ -139,6 +144,10 @@ const checked = ({ resource, token }: Fence, { name, id }: EffectOf): EffectName
     );
   if (!/^[^/\p{Cc}]{1,128}$/u.test(name))
     throw new TypeError(`the name of an effect is 1 to 128 characters without a slash, as "charge"`);
+  if (typeof id === "number" || typeof id === "bigint")
+    throw new TypeError(
+      `the id of an effect must be a string, got ${typeof id}: for example, pass String(order.id)`,
+    );
   if (typeof id !== "string" || !/^[^\p{Cc}]{1,255}$/u.test(id) || missingValue.test(id))
     throw new TypeError(
       `the id of an effect is 1 to 255 characters, for example the number of an order, and not ${id}`,
@@ -195,14 +204,20 @@ const known = <Result>(entry: LedgerEntry, called: string): Effected<Result> => 
 };
 
 /**
- * Does it once, and returns what the other side said; where it was done before, what was said then. `send` makes **one**
- * request and hands over `key` as its idempotency key, if the other side takes one. It returns what is to be kept (JSON up
- * to 64 KiB, nothing secret), or throws {@link Rejected} or {@link NotSent}; after any other error nobody knows.
+ * Sends an effect and records its result. If it already succeeded, returns the recorded result instead.
  *
- * Rejects with {@link EffectError}, StaleToken or another refusal of the guard, or the reason of a signal.
+ * `database` is anything that `withFence` accepts, outside a transaction. `send` makes **one** request, with `key` as the
+ * provider's idempotency key. It returns the result to store (JSON up to 64 KiB, no secrets), or throws {@link Rejected} or
+ * {@link NotSent}. After any other error the outcome is unknown.
+ *
+ * @throws {@link EffectError}, StaleToken or another FenceRefusal, or the reason of an aborted signal.
+ * @example
+ * ```ts
+ * const { value } = await runEffect(pool, holding, { name: "charge", id: order.id }, ({ key }) => charge(order, key));
+ * ```
  */
 export const runEffect = async <Result>(
-  pool: Queryable,
+  database: object,
   fence: Fence,
   effect: EffectOf,
   send: (request: { key: string }) => Promise<Result>,
@@ -210,9 +225,9 @@ export const runEffect = async <Result>(
 ): Promise<Effected<Result>> => {
   const name = checked(fence, effect);
   const called = `${name.resource} ${name.name}/${name.id}`;
-  if (await isInTransaction(pool))
+  if (await isInTransaction(database))
     throw new TypeError(
-      `${called}: that it is sent has to be on record before, whatever becomes of a transaction: give runEffect a pool, and use intendEffect inside of one`,
+      `${called}: runEffect cannot run in a transaction, because a rollback would erase its record: pass a pool, or use intendEffect`,
     );
   // Found out later it would be an effect of which nobody knows.
   if (typeof send !== "function") throw new TypeError(`${called}: runEffect needs a function that sends it`);
@@ -232,7 +247,7 @@ export const runEffect = async <Result>(
     }
   };
   const done = await run(
-    { ledger: makePostgresLedger(pool), clock: systemClock, random: systemRandom },
+    { ledger: makePostgresLedger(queryableOf(database)), clock: systemClock, random: systemRandom },
     {
       ...name,
       digest: digestOf(effect.fields),
@@ -276,22 +291,28 @@ export const runEffect = async <Result>(
 };
 
 /**
- * Run inside a transaction of `withFence`, it says what has to be done together with the data that calls for it. Doing it
- * again changes nothing; with other fields it rejects with {@link EffectError}.
+ * Records, inside a `withFence` transaction, that an effect is due, so that the record commits with the data that
+ * requires it. Repeating the call changes nothing.
+ *
+ * @throws {@link EffectError} `idempotency_key_reused` if the effect exists with different fields.
+ * @example
+ * ```ts
+ * await withFence(db, holding, (transaction) => intendEffect(transaction, holding, { name: "mail", id: order.id }));
+ * ```
  */
-export const intendEffect = async (transaction: Queryable, fence: Fence, effect: EffectOf): Promise<void> => {
+export const intendEffect = async (transaction: object, fence: Fence, effect: EffectOf): Promise<void> => {
   const intended = { state: "intended", digest: digestOf(effect.fields), sends: [] } as const;
   const write = { ...checked(fence, effect), expected: 0n, effect: intended, leaseMs, keepMs: 30 * dayMs };
-  const ledger = makePostgresLedger(transaction);
+  const ledger = makePostgresLedger(queryableOf(transaction));
   if ((await ledger.write(write)) !== undefined) return;
   const before = await ledger.read(write);
   if (before !== undefined && before.effect.digest !== write.effect.digest)
     throw reused(`${write.resource} ${write.name}/${write.id}`);
 };
 
-/** What was intended or sent for a resource and has no known end, newest first: what an owner before may have left. */
-export const openEffects = async (pool: Queryable, resource: string): Promise<OpenEffect[]> =>
-  (await makePostgresLedger(pool).list({ resource, open: true })).map((entry) => ({
+/** Lists a resource's effects that have no known outcome, newest first. A previous holder may have left them. */
+export const openEffects = async (database: object, resource: string): Promise<OpenEffect[]> =>
+  (await makePostgresLedger(queryableOf(database)).list({ resource, open: true })).map((entry) => ({
     name: entry.name,
     id: entry.id,
     state: standingOf(entry).state,

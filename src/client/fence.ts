@@ -12,7 +12,7 @@ import type { Client, Pool, PoolClient } from "pg";
 import { FencelineError } from "../core/error.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
-import { type TransactionLibrary, libraryOf, type TransactionOf } from "./libraries.ts";
+import { type TransactionLibrary, libraryOf, literal, type TransactionOf } from "./libraries.ts";
 import { fenceRefusal, FenceRefusal } from "./refusal.ts";
 import { fieldOf, innermost, olderSchema, sqlstateOf } from "./sql-errors.ts";
 import { isInTransaction } from "./transaction.ts";
@@ -99,10 +99,6 @@ const checked = (fence: Fence): CheckedFence => {
 
 const entriesOf = (fences: Fence | readonly Fence[]): CheckedFence[] =>
   ("resource" in fences ? [fences] : fences).map(checked);
-
-/** Quoted whatever `standard_conforming_strings` says, and without a question mark, which Knex takes for a parameter. */
-const literal = (text: string): string =>
-  `${/[\\?]/.test(text) ? "E" : ""}'${text.replaceAll("\\", "\\\\").replaceAll("'", "''").replaceAll("?", "\\x3f")}'`;
 
 const entering = (entries: readonly CheckedFence[]): string =>
   `select ${entries.map(({ resource, token }) => `fenceline.enter(${literal(resource)}, ${token})`).join(", ")}`;

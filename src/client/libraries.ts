@@ -1,6 +1,5 @@
 /**
- * The transactions of the libraries that people write their statements with, each known by the shape of its main object:
- * none of them is a dependency.
+ * Supported database libraries. Each is recognized by the shape of its objects, so none is a dependency.
  *
  * | library | main object | one statement |
  * | --- | --- | --- |
@@ -44,24 +43,34 @@ const can = (value: object, method: string): boolean => typeof Reflect.get(value
 const call = (value: object, method: string, ...args: readonly unknown[]): unknown =>
   Reflect.apply(Reflect.get(value, method) as (...args: readonly unknown[]) => unknown, value, args);
 
+/** Quotes text for either value of `standard_conforming_strings`. Escapes `?`, which Knex treats as a parameter. */
+export const literal = (text: string): string =>
+  `${/[\\?]/.test(text) ? "E" : ""}'${text.replaceAll("\\", "\\\\").replaceAll("'", "''").replaceAll("?", "\\x3f")}'`;
+
+/** Returns the function that runs one statement on a library's main object or transaction. */
+export const executorOf = (database: object): TransactionLibrary["execute"] | undefined => {
+  const method = ["$queryRawUnsafe", "unsafe", "executeQuery", "raw", "execute"].find((name) =>
+    can(database, name),
+  );
+  if (method === undefined) return undefined;
+  if (method !== "executeQuery") return async (target, text) => call(target, method, text);
+  return async (target, sql) =>
+    call(target, method, {
+      sql,
+      parameters: [],
+      query: { kind: "RawNode", sqlFragments: [sql], parameters: [] },
+      queryId: { queryId: "fenceline" },
+    });
+};
+
 export const libraryOf = (database: object): TransactionLibrary | undefined => {
-  const of = (transaction: string, execute: string): TransactionLibrary => ({
-    transaction: async (work) => call(database, transaction, work),
-    execute: async (transaction, text) => call(transaction, execute, text),
-  });
-  if (can(database, "$transaction")) return of("$transaction", "$queryRawUnsafe");
-  if (can(database, "begin")) return of("begin", "unsafe");
-  if (!can(database, "transaction")) return undefined;
-  if (can(database, "executeQuery"))
-    return {
-      transaction: async (work) => call(Object(call(database, "transaction")), "execute", work),
-      execute: async (transaction, sql) =>
-        call(transaction, "executeQuery", {
-          sql,
-          parameters: [],
-          query: { kind: "RawNode", sqlFragments: [sql], parameters: [] },
-          queryId: { queryId: "fenceline" },
-        }),
-    };
-  return of("transaction", can(database, "raw") ? "raw" : "execute");
+  const method = ["$transaction", "begin", "transaction"].find((name) => can(database, name));
+  if (method === undefined) return undefined;
+  return {
+    transaction: async (work) =>
+      can(database, "executeQuery")
+        ? call(Object(call(database, method)), "execute", work)
+        : call(database, method, work),
+    execute: executorOf(database) ?? (async (transaction, text) => call(transaction, "execute", text)),
+  };
 };

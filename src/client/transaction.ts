@@ -1,20 +1,23 @@
-import { sqlstateOf } from "./refusal.ts";
+import type { Queryable } from "../ledger/postgres.ts";
+import { isQueryable, queryableOf } from "./queryable.ts";
+import { fieldOf, sqlstateOf } from "./sql-errors.ts";
 
-/** Whether a transaction is open on this connection. A pool has none. */
-export const isInTransaction = async (database: {
-  query(text: string, values: unknown[]): Promise<unknown>;
-  getTransactionStatus?(): string | null;
-}): Promise<boolean> => {
-  if ("totalCount" in database) return false;
-  const status = database.getTransactionStatus?.();
+/** Whether statements on `database` run inside an open transaction. Those on a pool never do. */
+export const isInTransaction = async (database: object): Promise<boolean> => {
+  if (isQueryable(database) && "totalCount" in database) return false;
+  const connection: Queryable & { getTransactionStatus?(): string | null } = queryableOf(database);
+  const status = connection.getTransactionStatus?.();
   if (status) return status !== "I";
-  // An older pg does not say it. Only in a transaction can a savepoint be set.
+  // Other libraries and older versions of pg do not report it. A local setting outlives its statement only in a transaction.
   try {
-    await database.query("savepoint fenceline_open", []);
+    await connection.query("select set_config('fenceline.in_transaction', 'on', true)", []);
+    const { rows } = await connection.query(
+      "select current_setting('fenceline.in_transaction', true) as value",
+      [],
+    );
+    return fieldOf(rows[0], "value") === "on";
   } catch (error) {
-    // Of a transaction that has failed. Every other trouble shows with the next statement.
+    // 25P02: the transaction has failed. The caller's next statement reports any other error.
     return sqlstateOf(error) === "25P02";
   }
-  await database.query("release savepoint fenceline_open", []);
-  return true;
 };

@@ -1,4 +1,5 @@
 import { type Decision, type Effect, endSend } from "../core/effect.ts";
+import { FencelineError } from "../core/error.ts";
 import type { Token } from "../core/token.ts";
 
 /** For ever the same for one act: no attempt, token, time or content is in it. */
@@ -54,8 +55,9 @@ export interface Write extends EffectName {
 }
 
 /** Nobody knows what became of a write: the connection or the ledger went away. */
-export class OutcomeUnknown extends Error {
+export class OutcomeUnknown extends FencelineError {
   override readonly name: string = "OutcomeUnknown";
+  readonly code = "outcome_unknown";
 }
 
 /** Nothing has even left for the ledger: surely nothing was written. */
