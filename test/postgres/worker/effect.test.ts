@@ -191,7 +191,7 @@ describe("runEffect", () => {
   test("nothing is sent from inside a transaction, which may be rolled back or run again", async () => {
     const fence = { resource: guarded.resource, token: 42n };
     await expect(withFence(pool, fence, (client) => runEffect(client, fence, order, post))).rejects.toThrow(
-      "use intendEffect inside of one",
+      "pass a pool, or use intendEffect",
     );
     expect(charged).toEqual([]);
     const client = await pool.connect();
