@@ -1,16 +1,16 @@
 /**
- * One act on the outside world, for ever under one name, and the sends that try to carry it out.
+ * The state machine of one external side effect and the sends that attempt it.
  *
- * | state | asked to send | the send has ended |
+ * | state | on a request to send | when the send ends |
  * | --- | --- | --- |
  * | none, intended | send | |
- * | sent | in flight: wait | done: succeeded · refused: rejected · never left, or not looked at: unknown where it was, else intended · no answer: unknown |
- * | unknown | the same key again while the other side remembers it, else unknown | done or refused, reported late: as above |
- * | succeeded, rejected | the recorded answer; a rejected one again by stated intent, with a new key | |
- * | compensated | compensated | |
+ * | sent | wait | succeeded, rejected or unknown; if it was not processed, intended (unknown after a resend) |
+ * | unknown | resend with the same key while the provider honors it | a late response counts as above |
+ * | succeeded, rejected | replay; `again` sends a rejected effect with a new key | |
+ * | compensated | report it | |
  *
- * A sender that is gone leaves `unknown`, never `intended`. `unknown` leaves by an answer, or by somebody's decision.
- * What was done is never undone by a later word: `succeeded` wins over every other answer.
+ * A sender that disappears leaves `unknown`, never `intended`. Only evidence about the original request, or a
+ * reconciliation, resolves `unknown`. `succeeded` overrides every other response.
  */
 import type { Token } from "./token.ts";
 
@@ -28,6 +28,8 @@ export interface Send {
   from: "intended" | "rejected" | "unknown";
   /** When, by the sender's clock: for people. */
   at?: string;
+  /** How long after the first send of this key it may be resent, in milliseconds. Absent if it may not. */
+  resendForMs?: number;
   end?: SendEnd;
 }
 
@@ -36,22 +38,32 @@ export interface Decision {
   state: "succeeded" | "rejected" | "compensated";
   by: string;
   reason: string;
+  /** RFC 3339. Absent if it was recorded before schema 4. */
+  at?: string;
 }
 
-export interface Effect<Answer> {
-  state: EffectState;
-  /** Of what was asked for: another one under the same name is a mistake of the caller. */
+/** What the ledger keeps about a request, to recognize it later. */
+export interface Fingerprint {
+  /** Digest of the request. A different request under the same name is a caller error. */
   digest: string;
+  /** A digest that ignores the order of form and query fields. Separate because older versions compare `digest`. */
+  sortedDigest?: string;
+  /** Values that scope a key at the provider, such as the account, by header name. */
+  scope?: Readonly<Record<string, string>>;
+}
+
+export interface Effect<Answer> extends Fingerprint {
+  state: EffectState;
   sends: readonly Send[];
   answer?: Answer;
   decision?: Decision;
 }
 
-export interface SendRequest {
+export interface SendRequest extends Fingerprint {
   token: Token;
   sender: string;
   at?: string;
-  digest: string;
+  resendForMs?: number;
   /** A rejected effect is sent anew, maybe corrected. */
   again: boolean;
   /** The other side still remembers the key of the first send. */
@@ -67,31 +79,43 @@ export type SendDecision<Answer> =
 
 const seriesOf = (sends: readonly Send[]): number => new Set(sends.map(({ key }) => key)).size;
 
-/** May it be sent now, under which key; or what is known already. */
+/** The first scope value that differs. A value that only one side knows is no difference: that could send twice. */
+export const differingScope = (stored: Fingerprint, { scope = {} }: Fingerprint): string | undefined =>
+  Object.entries(scope).find(([name, value]) => (stored.scope?.[name] ?? value) !== value)?.[1];
+
+const isSameRequest = (stored: Fingerprint, { digest, sortedDigest }: Fingerprint): boolean =>
+  stored.digest === digest || (sortedDigest !== undefined && stored.sortedDigest === sortedDigest);
+
+/** Decides whether the effect may be sent now, and with which key. */
 export const askToSend = <Answer>(
   effect: Effect<Answer> | undefined,
   ask: SendRequest,
 ): SendDecision<Answer> => {
-  const { token, sender, at, digest } = ask;
+  const { token, sender, at, resendForMs, digest, sortedDigest } = ask;
   const { state, sends } = effect ?? { state: "intended", sends: [] };
-  const corrected = state === "rejected" && ask.again;
-  if (effect !== undefined && effect.digest !== digest && !corrected) return { outcome: "reused" };
-  const begin = (from: Send["from"], series: number): SendDecision<Answer> => {
-    const key = ask.keyOf(series);
+  // The content may change only while the provider has certainly executed nothing.
+  const mayChange = (state === "rejected" && ask.again) || (state === "intended" && sends.length > 0);
+  if (effect !== undefined && differingScope(effect, ask) !== undefined) return { outcome: "reused" };
+  if (effect !== undefined && !isSameRequest(effect, ask) && !mayChange) return { outcome: "reused" };
+  const begin = (from: Send["from"], key = ask.keyOf(seriesOf(sends) + 1)): SendDecision<Answer> => {
+    const { scope } = effect ?? ask;
+    const timing = { ...(at !== undefined && { at }), ...(resendForMs !== undefined && { resendForMs }) };
     const begun: Effect<Answer> = {
       state: "sent",
       digest,
-      sends: [...sends, { key, token, sender, from, ...(at !== undefined && { at }) }],
+      ...(sortedDigest !== undefined && { sortedDigest }),
+      ...(scope !== undefined && { scope }),
+      sends: [...sends, { key, token, sender, from, ...timing }],
     };
     return { outcome: "send", effect: begun, key };
   };
   switch (state) {
     case "intended":
-      return begin(state, Math.max(1, seriesOf(sends)));
+      return begin(state, sends.at(-1)?.key);
     case "unknown":
-      return ask.remembered ? begin(state, seriesOf(sends)) : { outcome: state };
+      return ask.remembered ? begin(state, sends.at(-1)?.key) : { outcome: state };
     case "rejected":
-      return ask.again ? begin(state, seriesOf(sends) + 1) : { outcome: state };
+      return ask.again ? begin(state) : { outcome: state };
     case "sent":
     case "succeeded":
     case "compensated":
@@ -99,7 +123,14 @@ export const askToSend = <Answer>(
   }
 };
 
-/** A send has ended, maybe long after others believed its sender gone. Undefined where that changes nothing. */
+/**
+ * A provider can reject a resend before it checks the key (permissions, validation), although it executed the original
+ * request. Such a rejection only shows that the resend was not processed.
+ */
+export const isInconclusive = (send: Send, end: SendEnd, conclusive: boolean): boolean =>
+  end === "rejected" && send.from === "unknown" && !conclusive;
+
+/** Records how a send ended, possibly long after its sender was presumed dead. Undefined if nothing changes. */
 export const endSend = <Answer>(
   effect: Effect<Answer>,
   index: number,
@@ -121,3 +152,7 @@ export const endSend = <Answer>(
 /** Somebody found out what became of an unknown effect. Undefined where it is not unknown: another one was faster. */
 export const decide = <Answer>(effect: Effect<Answer>, decision: Decision): Effect<Answer> | undefined =>
   effect.state === "unknown" ? { ...effect, state: decision.state, decision } : undefined;
+
+/** Whether the state comes from a reconciliation. The decision stays on record after a later send supersedes it. */
+export const isDecided = ({ state, decision, sends }: Effect<unknown>): boolean =>
+  decision?.state === state && (state !== "rejected" || sends.at(-1)?.end !== "rejected");

@@ -2,6 +2,7 @@ import { decide, type Effect } from "../core/effect.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import type { Clock } from "../runtime/clock.ts";
+import { formatMicroTime } from "../runtime/microtime.ts";
 import { type Answer, type EffectName, type LedgerEntry, type Ledger, listMost, standingOf } from "./port.ts";
 
 interface EffectRow extends EffectName {
@@ -21,7 +22,7 @@ const keyOf = ({ resource, name, id }: EffectName): string => JSON.stringify([re
 
 /** A ledger of this process alone. `enter` throws where a token is refused. */
 export const makeMemoryLedger = (
-  clock: Pick<Clock, "mono">,
+  clock: Pick<Clock, "mono" | "wall">,
   enter: (resource: string, token: Token) => void,
 ): Ledger => {
   const rows = new Map<string, EffectRow>();
@@ -59,7 +60,19 @@ export const makeMemoryLedger = (
       const isNewKey = before?.effect.sends.at(-1)?.key !== effect.sends.at(-1)?.key;
       const firstSent = effect.state === "sent" && isNewKey ? now : before?.firstSent;
       const version = expected + 1n;
-      rows.set(key, { resource, name, id, version, effect, leaseMs, firstSent, changed: now, keepMs });
+      const decision = before?.effect.decision;
+      const stored = decision === undefined ? effect : { ...effect, decision };
+      rows.set(key, {
+        resource,
+        name,
+        id,
+        version,
+        effect: stored,
+        leaseMs,
+        firstSent,
+        changed: now,
+        keepMs,
+      });
       return version;
     },
     list: async ({ resource, open }) =>
@@ -70,7 +83,14 @@ export const makeMemoryLedger = (
         .map(entryOf),
     decide: async (entry, { state, reason }) => {
       const row = rows.get(keyOf(entry));
-      const decided = row && decide(standingOf(entryOf(row)), { state, reason, by: "fenceline" });
+      const decided =
+        row &&
+        decide(standingOf(entryOf(row)), {
+          state,
+          reason,
+          by: "fenceline",
+          at: formatMicroTime(clock.wall()),
+        });
       if (row === undefined || decided === undefined || row.version !== entry.version) return false;
       rows.set(keyOf(entry), { ...row, version: row.version + 1n, effect: decided, changed: clock.mono() });
       return true;

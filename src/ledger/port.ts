@@ -13,7 +13,8 @@ export interface EffectName {
 }
 
 /** What programs write in place of a value that they do not have: it would be one act for all who lack it. */
-export const missingValue = /^(?:undefined|null|NaN|\[object \w+\])$/;
+export const missingValue =
+  /^(?:undefined|null|NULL|NaN|nan|None|nil|<nil>|\(null\)|%!\w\(<nil>\)|\[object \w+\])$/;
 
 /** JSON. */
 export type Answer = unknown;
@@ -78,5 +79,5 @@ export interface Ledger {
   /** Newest first, at most 1,000; of one resource or of all; `open`: those without a known end. */
   list(filter: { resource?: string | undefined; open: boolean }): Promise<LedgerEntry[]>;
   /** False where it is not unknown (any more), see {@link standingOf}, or was changed meanwhile. */
-  decide(entry: LedgerEntry, decision: Omit<Decision, "by">): Promise<boolean>;
+  decide(entry: LedgerEntry, decision: Omit<Decision, "by" | "at">): Promise<boolean>;
 }

@@ -37,6 +37,8 @@ export const ledgerEntry = z
     state: z.enum(["intended", "sent", "succeeded", "rejected", "unknown", "compensated"]),
     record: z.object({
       digest: z.string(),
+      sortedDigest: z.string().exactOptional(),
+      scope: z.record(z.string(), z.string()).exactOptional(),
       sends: z.array(
         z.object({
           key: z.string(),
@@ -44,6 +46,7 @@ export const ledgerEntry = z
           sender: z.string(),
           at: z.string().exactOptional(),
           from: z.enum(["intended", "rejected", "unknown"]),
+          resendForMs: z.number().exactOptional(),
           end: ends.exactOptional(),
         }),
       ),
@@ -52,6 +55,7 @@ export const ledgerEntry = z
           state: z.enum(["succeeded", "rejected", "compensated"]),
           by: z.string(),
           reason: z.string(),
+          at: z.string().exactOptional(),
         })
         .exactOptional(),
     }),
@@ -100,8 +104,10 @@ const isUnreachable = (error: unknown): boolean =>
 export const ledgerConnections = 17;
 
 /** What the column `record` holds of an effect. */
-export const recordOf = ({ digest, sends }: Effect<Answer>) => ({
+export const recordOf = ({ digest, sortedDigest, scope, sends }: Effect<Answer>) => ({
   digest,
+  sortedDigest,
+  scope,
   sends: sends.map((send) => ({ ...send, token: String(send.token) })),
 });
 

@@ -11,12 +11,13 @@ export const outcomes = [
 /** An effect as JSON, for scripts: tokens are text, as everywhere. */
 export const effectRecord = (entry: LedgerEntry) => {
   const { resource, name, id, answerGone, changedMs } = entry;
-  const { state, sends, answer, decision } = standingOf(entry);
+  const { state, sends, answer, decision, scope } = standingOf(entry);
   return {
     resource,
     name,
     id,
     state,
+    ...(scope !== undefined && { scope }),
     sends: sends.map(({ token, ...send }) => ({ ...send, token: String(token) })),
     answer: answer ?? null,
     answerGone,

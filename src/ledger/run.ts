@@ -5,7 +5,16 @@
  * whoever finds it unchanged for its whole lease, by a clock of its own, writes down that nobody knows what became of it.
  */
 import { hash } from "node:crypto";
-import { askToSend, type Effect, endSend, type SendDecision, type SendEnd } from "../core/effect.ts";
+import {
+  askToSend,
+  type Effect,
+  endSend,
+  type Fingerprint,
+  isInconclusive,
+  type Send,
+  type SendDecision,
+  type SendEnd,
+} from "../core/effect.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
@@ -24,11 +33,14 @@ import {
 export interface SendResult {
   end: SendEnd;
   answer?: Answer;
+  /** The rejection is the provider's result for this key, so it also covers earlier sends. */
+  conclusive?: boolean;
 }
 
-export interface Run extends EffectName {
+export interface Run extends EffectName, Fingerprint {
   token: Token;
-  digest: string;
+  /** Mixed into new upstream keys, to separate installations that share a provider account. */
+  salt?: string | undefined;
   /** A rejected effect is sent anew, with a new key. */
   again: boolean;
   /** So long the other side remembers a key, in milliseconds, counted from the first send. */
@@ -44,7 +56,7 @@ export interface Run extends EffectName {
 
 export type EffectOutcome =
   | { outcome: "sent"; sent: SendResult; key: string }
-  /** It was known already. */
+  /** This call did not change the state of the effect. */
   | { outcome: "known"; entry: LedgerEntry }
   | { outcome: "in_flight" | "reused"; entry: LedgerEntry }
   /** The other side has answered, and the ledger does not: others will take it for unknown. */
@@ -75,8 +87,14 @@ const sightingsMost = 10_000;
 const tries = 9;
 
 /** In the form of a UUID, which every API takes as a key. */
-export const upstreamKey = ({ resource, name, id }: EffectName, series: number): string => {
-  const digest = hash("sha256", JSON.stringify([resource, name, id, series]));
+export const upstreamKey = (
+  { resource, name, id, salt }: Pick<Run, keyof EffectName | "salt">,
+  series: number,
+): string => {
+  const digest = hash(
+    "sha256",
+    JSON.stringify([resource, name, id, series, ...(salt === undefined ? [] : [salt])]),
+  );
   return [
     digest.slice(0, 8),
     digest.slice(8, 12),
@@ -188,11 +206,33 @@ const unchangedSince = (
   return now;
 };
 
-export const runEffect = async (
+/** Makes one request. `isResend`: an earlier request with this key has an unknown outcome. */
+type SendOnce = (key: string, isResend: boolean) => Promise<SendResult>;
+
+const sendClaimed = async (
   deps: RunDeps,
   run: Run,
-  send: (key: string) => Promise<SendResult>,
+  entry: LedgerEntry,
+  claimed: Send,
+  send: SendOnce,
 ): Promise<EffectOutcome> => {
+  const { effect, version } = entry;
+  const { key, sender, from } = claimed;
+  const stop = keepClaim(deps, run, sender);
+  const sent = await send(key, from === "unknown").finally(stop);
+  const staysUnknown = isInconclusive(claimed, sent.end, sent.conclusive === true);
+  try {
+    await record(deps, run, effect, version, staysUnknown ? { end: "undone" } : sent);
+  } catch (error) {
+    if (!(error instanceof OutcomeUnknown)) throw error;
+    if (!staysUnknown) return { outcome: "unrecorded", sent, key };
+  }
+  return staysUnknown
+    ? { outcome: "known", entry: { ...entry, effect: { ...effect, state: "unknown" } } }
+    : { outcome: "sent", sent, key };
+};
+
+export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promise<EffectOutcome> => {
   const { clock, random, sightings = new Map<string, SendSighting>() } = deps;
   const sender = random.uuid();
   const ask = (entry?: LedgerEntry): SendDecision<Answer> =>
@@ -201,6 +241,12 @@ export const runEffect = async (
       sender,
       at: formatMicroTime(clock.wall()),
       digest: run.digest,
+      ...(run.sortedDigest !== undefined && { sortedDigest: run.sortedDigest }),
+      ...(run.scope !== undefined && { scope: run.scope }),
+      // JSON has no Infinity.
+      ...(run.honouredForMs > 0 && {
+        resendForMs: Math.min(Math.floor(run.honouredForMs), Number.MAX_SAFE_INTEGER),
+      }),
       again: run.again,
       remembered:
         entry?.firstSentMs !== undefined &&
@@ -224,16 +270,7 @@ export const runEffect = async (
         await record(deps, run, effect, version, { end: "undone" });
         continue;
       }
-      const { key } = last;
-      const stop = keepClaim(deps, run, sender);
-      const sent = await send(key).finally(stop);
-      try {
-        await record(deps, run, effect, version, sent);
-      } catch (error) {
-        if (!(error instanceof OutcomeUnknown)) throw error;
-        return { outcome: "unrecorded", sent, key };
-      }
-      return { outcome: "sent", sent, key };
+      return sendClaimed(deps, run, entry, last, send);
     }
     const asked = ask(entry);
     if (asked.outcome === "send") {

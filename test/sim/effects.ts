@@ -5,7 +5,7 @@
  */
 import type { EffectState, SendEnd } from "../../src/core/effect.ts";
 import type { Token } from "../../src/core/token.ts";
-import { monoTime } from "../../src/core/time.ts";
+import { monoTime, wallTime } from "../../src/core/time.ts";
 import { type EffectName, type Ledger, OutcomeUnknown } from "../../src/ledger/port.ts";
 import {
   type EffectOutcome,
@@ -83,6 +83,8 @@ const makeProvider = (time: TrueTime, dice: Dice, memoryMs: number) => {
   return {
     /** How often it did this. */
     did: (order: string): number => books.get(order) ?? 0,
+    /** Authorization and validation run before the idempotency layer, and ignore earlier requests. */
+    rejectsEarly: (): boolean => dice.chance(0.03),
     async take(order: string, key: string): Promise<SendResult> {
       const known = keys.get(key);
       // "Key in use": it is still at it, and nobody knows how that ends.
@@ -96,7 +98,7 @@ const makeProvider = (time: TrueTime, dice: Dice, memoryMs: number) => {
       if (dice.chance(0.05)) await time.sleep(dice.int(1, 2 * minuteMs));
       // Now and then it fails after the deed.
       const end = declined ? "rejected" : dice.chance(0.02) ? "unknown" : "succeeded";
-      entry.result = { end, answer: `${order} ${end}` };
+      entry.result = { end, answer: `${order} ${end}`, conclusive: true };
       return entry.result;
     },
   };
@@ -209,6 +211,7 @@ const send = async (
   const arrive = async (): Promise<SendResult> => {
     if (unlucky(0.05)) await time.sleep(dice.int(1, travelMost));
     if (unlucky(0.02)) return { end: "unknown" };
+    if (provider.rejectsEarly()) return { end: "rejected" };
     const answer = await provider.take(order, key);
     // Where keys are honoured a proxy repeats what it got no answer to.
     const isRepeated = memoryMs > 0 && answer.end !== "undone" && unlucky(0.03);
@@ -304,7 +307,7 @@ export const simulateEffects = async (
     time,
     dice,
     random: makeFakeRandom(seed),
-    ledger: makeMemoryLedger({ mono: () => monoTime(time.now()) }, (_, token) => {
+    ledger: makeMemoryLedger({ mono: () => monoTime(time.now()), wall: () => wallTime(0n) }, (_, token) => {
       if (Number(token) < grants.length) throw stale;
     }),
     provider: makeProvider(time, dice, memoryMs),

@@ -582,6 +582,11 @@ export const mutants: readonly Mutant[] = [
     edit(effects, "return ask.remembered ? begin", "return ask.sender ? begin"),
   ),
   effect(
+    "resend_rejected",
+    "a rejected resend resolves an unknown effect only if the rejection covers the original request",
+    edit(effects, "&& !conclusive;", '&& !conclusive && send.key === "";'),
+  ),
+  effect(
     "dead_sender",
     "a sender that is gone leaves an unknown effect, not one that nobody sent",
     edit(ledger, 'effect.sends.length - 1, "unknown")', 'effect.sends.length - 1, "undone")'),
