@@ -15,6 +15,7 @@ metadata:
   name: fenceline-system
   labels:
     app.kubernetes.io/name: fenceline
+    fenceline.dev/keep: "true"
     pod-security.kubernetes.io/enforce: restricted
 `;
 

@@ -1,132 +1,222 @@
-# Values of the chart. values.schema.json says which are taken; one that is misspelt is refused.
+# Default values. `npm run generate` writes the comments from src/manifests/values.ts.
 
-# The one image: controller, coordinator and agent. `tag` defaults to the chart's appVersion. The policy that looks at
-# injected pods expects their agent to come from this repository.
 image:
+  # Repository that you pushed the image to. The controller, the gateway and agents share it.
   repository: ghcr.io/fenceline/fenceline
+  # Image tag. Defaults to the chart's `appVersion`.
   tag: ""
-  # sha256:… pins the image, also the agents', whatever the tag.
+  # Image digest (`sha256:…`). Overrides the tag, also for agents.
   digest: ""
+  # Image pull policy, also for agents.
   pullPolicy: IfNotPresent
-# Of our own pods. An injected pod needs a pull secret of its own where the registry asks for one.
+
+# Pull secrets of the controller and gateway pods. Injected pods need their own.
 imagePullSecrets: []
 
-# Every replica coordinates; one of them is the leader, which reconciles.
+# Number of controller replicas. All of them grant leases; the leader also reconciles.
 replicas: 2
 
-# The port of our pods that agents and the API server reach; the Service has 8443. A firewall before the nodes of a
-# managed cluster may let the control plane through to another one only.
+# Container port of the controller's API and webhook. Change it if a firewall blocks it for the control plane.
+# The Service port stays 8443.
 port: 8443
-# Our pods on the nodes' own addresses, where the API server reaches no other (a network of one's own on EKS).
+
+# Run the controller on the host network, for clusters whose API server cannot reach pod IPs.
 hostNetwork: false
 
-# Of the Service, for clusters with IPv4 and IPv6: SingleStack, PreferDualStack or RequireDualStack, and the families, the
-# main one first. Empty: one, the cluster's first. Our pods listen on every address they have.
 service:
+  # Of both Services: `SingleStack` (if empty), `PreferDualStack` or `RequireDualStack`.
   ipFamilyPolicy: ""
+  # IP families of both Services, primary first. If empty, the cluster's default applies.
   ipFamilies: []
 
-# OpenShift gives each namespace its own users and refuses pods that name another. Helm finds out by itself where it asks
-# the cluster; say true for `helm template`.
+webhook:
+  # `Fail` or `Ignore`. Labeled pods are rejected during a webhook outage either way: with `Ignore` by the
+  # admission policy, whose error omits the cause.
+  failurePolicy: Fail
+
+# Omit user and group IDs so that OpenShift can assign them. Detected on install; set it for `helm template`.
 openshift: false
 
-# debug, info, warn or error.
+# Log level of the controller and the gateway: `debug`, `info`, `warn` or `error`.
 logLevel: info
-# Also one series of tokens per resource: as many series as resources.
+
+# Export token gauges for each FencedResource.
 metricsPerResource: false
 
+# Requests and limits of the controller container.
 resources:
-  requests: { cpu: 50m, memory: 160Mi }
-  limits: { memory: 512Mi }
+  requests:
+    cpu: 50m
+    memory: 160Mi
+  limits:
+    memory: 512Mi
 
-# The injected sidecar. A pod may ask for other amounts by its annotations.
 agent:
+  # CPU request of injected agents. A pod annotation overrides it.
   cpu: 20m
+  # Memory request and limit of injected agents. A pod annotation overrides it.
   memory: 96Mi
+  # Log level of injected agents.
   logLevel: info
 
-# Namespaces that are served. Empty: all, by a ClusterRole. Named: each gets a Role, and must exist; pods with our label
-# are refused everywhere else.
+# Namespaces to serve; all if empty. Each must exist and gets a Role. Labeled pods are rejected in other
+# namespaces.
 watchNamespaces: []
 
-# Namespaces whose Secrets the controller may read: those with resources that are guarded in PostgreSQL. Nothing else
-# of the cluster's Secrets is ever readable.
+# Namespaces whose Secrets the controller may read. List those with PostgreSQL boundaries.
 secretNamespaces: []
 
-# The central database, for resources with `tokens.store: PostgreSQL` or behind the gateway: a Secret of our namespace with
-# its URL, by a login with the role fenceline_issuer.
 database:
+  # Secret with the URL of the central database, for a member of `fenceline_issuer`. Required by `tokens.store:
+  # PostgreSQL` and the gateway.
   existingSecret: ""
+  # Key of the URL in that Secret.
   key: url
-  # Certificates to trust for it, PEM, where they are not the system's: in a Secret or a ConfigMap of our namespace.
+  # Secret with the CAs to trust for the central database.
   caSecret: ""
+  # ConfigMap with those CAs, instead of a Secret.
   caConfigMap: ""
+  # Key of the PEM bundle in that Secret or ConfigMap.
   caKey: ca.crt
+  # TLS Secret (`tls.crt`, `tls.key`) with a client certificate for the central database.
+  clientCertificateSecret: ""
 
-# Before services that cannot compare tokens: docs/guides/gateway.md. It takes the certificate, placing, labels and monitoring of
-# the others, and is reached at fenceline-gateway, port 8443: `port` and `hostNetwork` are not for it, as no API server
-# calls it. Its ledger is in the central database.
 gateway:
+  # Deploy the gateway, which fences HTTP services that cannot compare tokens. Requires
+  # `database.existingSecret`.
   enabled: false
+  # Number of gateway replicas. All of them serve requests.
   replicas: 2
-  # Services that FencedResources may name, as https://api.stripe.com. None by default.
+  # URL prefixes that FencedResources may use as upstreams, such as `https://api.stripe.com`.
   allowedUpstreams: []
-  # Certificates to trust for them, PEM, beside the system's: in a ConfigMap of our namespace.
+  # ConfigMap with CAs to trust for upstreams, in addition to the system's.
   upstreamCaConfigMap: ""
+  # Key of the PEM bundle in that ConfigMap.
   upstreamCaKey: ca.crt
-  # Patience with a service that says nothing.
+  # Upstream response timeout in seconds. After it, the outcome of the request is unknown.
   answerSeconds: 80
-  # How your own services treat repeated keys, by name, beside the profiles that are shipped.
+  # Custom upstream profiles by name, in addition to the built-in ones.
   profiles: {}
-  # Its own login to the central database, with the role fenceline_worker. What is empty is as in `database`.
+  # Secret with the gateway's own database URL, for a member of `fenceline_worker`. Defaults to
+  # `database.existingSecret`.
   existingSecret: ""
+  # Key of the URL in that Secret. Defaults to `database.key`.
   key: ""
+  # TLS Secret with the gateway's database client certificate. Defaults to `database.clientCertificateSecret`
+  # unless the gateway has its own URL.
+  clientCertificateSecret: ""
+  # Requests and limits of the gateway container.
   resources:
-    requests: { cpu: 50m, memory: 128Mi }
-    limits: { memory: 512Mi }
-  # Empty: replicas prefer different nodes.
+    requests:
+      cpu: 50m
+      memory: 128Mi
+    limits:
+      memory: 512Mi
+  # Affinity of the gateway pods. If empty, replicas prefer different nodes.
   affinity: {}
+  serviceAccount:
+    # Annotations of the gateway's ServiceAccount, for example for workload identity.
+    annotations: {}
+  # Additional environment variables of the gateway container.
+  extraEnv: []
+  # Additional volumes of the gateway pods.
+  extraVolumes: []
+  # Additional volume mounts of the gateway container.
+  extraVolumeMounts: []
+  # Additional containers of the gateway pods.
+  extraContainers: []
+  # Init containers and native sidecars of the gateway pods, such as a database auth proxy.
+  extraInitContainers: []
 
-# FencedTasks, for whose attempts the controller makes Jobs. Without them it has no right to.
 tasks:
+  # Run FencedTasks. `false` also removes the controller's permissions on Jobs.
   enabled: true
 
-# By default the controller keeps an authority of its own and rotates it.
 certManager:
+  # Get the serving certificate from cert-manager instead of the controller's own CA. Not tested against a
+  # running cert-manager.
   enabled: false
-  issuerRef: { name: "", kind: Issuer, group: cert-manager.io }
+  # Issuer of that certificate.
+  issuerRef:
+    name: ""
+    kind: Issuer
+    group: cert-manager.io
 
 serviceMonitor:
+  # Create ServiceMonitors for the controller and the gateway.
   enabled: false
+  # Labels that your Prometheus selects this object by.
   labels: {}
 
-# Alerts, for the Prometheus operator. Each has a page in docs/runbook, and names the command that prints it.
-prometheusRule:
+podMonitor:
+  # Create a PodMonitor for the agents in all served namespaces.
   enabled: false
+  # Labels that your Prometheus selects this object by.
   labels: {}
-  # Where your people read that folder, as https://git.example/fenceline/blob/main/docs/runbook: each alert then has a
-  # link to its page.
+
+prometheusRule:
+  # Create a PrometheusRule with the alerts.
+  enabled: false
+  # Labels that your Prometheus selects this object by.
+  labels: {}
+  # URL of your copy of `docs/runbook`, for links in alerts. If empty, alerts name the command that prints the
+  # page.
   runbookUrl: ""
 
-# A ConfigMap with a dashboard. Grafana's sidecar finds it by this label.
 dashboard:
+  # Create a ConfigMap with the Grafana dashboard.
   enabled: false
-  labels: { grafana_dashboard: "1" }
+  # Labels that Grafana's sidecar selects the ConfigMap by.
+  labels:
+    grafana_dashboard: "1"
 
-# What our pods may reach: DNS, the API server (any address on 443 and 6443), and what you add: your databases.
 networkPolicy:
+  # Create NetworkPolicies that limit egress to DNS, ports 443 and 6443, and upstream ports.
   enabled: false
+  # Additional egress rules, for example for databases.
   egress: []
 
 podDisruptionBudget:
+  # Create PodDisruptionBudgets that allow one unavailable replica.
   enabled: true
 
+# Tolerations of the controller and gateway pods.
 tolerations: []
-# Empty: replicas prefer different nodes.
+
+# Affinity of the controller pods. If empty, replicas prefer different nodes.
 affinity: {}
+
+# Spread constraints of the controller and gateway pods. `labelSelector` defaults to the Deployment's own pods.
+topologySpreadConstraints: []
+
+# Node selector of the controller and gateway pods.
 nodeSelector: {}
+
+# PriorityClass of the controller and gateway pods.
 priorityClassName: ""
 
-# On every object but policies and definitions.
+# Labels added to all objects except CRDs, admission configuration and the controller's and users' RBAC
+# objects.
 extraLabels: {}
+
+# Annotations of the controller and gateway pods.
 podAnnotations: {}
+
+serviceAccount:
+  # Annotations of the controller's ServiceAccount, for example for workload identity.
+  annotations: {}
+
+# Additional environment variables of the controller container.
+extraEnv: []
+
+# Additional volumes of the controller pods.
+extraVolumes: []
+
+# Additional volume mounts of the controller container.
+extraVolumeMounts: []
+
+# Additional containers of the controller pods.
+extraContainers: []
+
+# Init containers and native sidecars of the controller pods, such as a database auth proxy.
+extraInitContainers: []

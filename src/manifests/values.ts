@@ -1,4 +1,7 @@
-/** Values of the Helm chart. `charts/fenceline/values.yaml` holds the same defaults, for people to read. */
+/**
+ * The schema of the Helm chart's values. The defaults are in `charts/fenceline/values.yaml`; the comments in that file
+ * and the table in the chart's README are generated from the descriptions here.
+ */
 import { z } from "zod";
 import { gatewayConfig } from "../api/gateway-config.ts";
 import { imageRepository } from "../api/injection.ts";
@@ -6,152 +9,239 @@ import { imageRepository } from "../api/injection.ts";
 const quantity = z.union([z.string().min(1), z.int().positive()]);
 const amounts = z.strictObject({ cpu: quantity.optional(), memory: quantity.optional() });
 const resources = z.strictObject({ requests: amounts.optional(), limits: amounts.optional() });
-const texts = z.record(z.string(), z.string());
-/** What Kubernetes itself knows best. */
+const strings = z.record(z.string(), z.string());
+/** Passed through: the API server validates these. */
 const objects = z.array(z.looseObject({}));
 const level = z.enum(["debug", "info", "warn", "error"]);
-const ofGateway = gatewayConfig.shape;
 const name = z.string().regex(/^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$/);
+const key = z.string().min(1);
+const prometheusLabels = strings.describe("Labels that your Prometheus selects this object by.");
+
+/** Values that the controller and the gateway each have for their own pods. */
+const podValues = (component: "controller" | "gateway") =>
+  z
+    .object({
+      serviceAccount: z.strictObject({
+        annotations: strings
+          .optional()
+          .describe(`Annotations of the ${component}'s ServiceAccount, for example for workload identity.`),
+      }),
+      extraEnv: objects.describe(`Additional environment variables of the ${component} container.`),
+      extraVolumes: objects.describe(`Additional volumes of the ${component} pods.`),
+      extraVolumeMounts: objects.describe(`Additional volume mounts of the ${component} container.`),
+      extraContainers: objects.describe(`Additional containers of the ${component} pods.`),
+      extraInitContainers: objects.describe(
+        `Init containers and native sidecars of the ${component} pods, such as a database auth proxy.`,
+      ),
+    })
+    .partial().shape;
+
+const gateway = z.strictObject({
+  enabled: z
+    .boolean()
+    .describe(
+      "Deploy the gateway, which fences HTTP services that cannot compare tokens. Requires `database.existingSecret`.",
+    ),
+  replicas: z.int().min(1).max(99).describe("Number of gateway replicas. All of them serve requests."),
+  allowedUpstreams: gatewayConfig.shape.allowedUpstreams.describe(
+    "URL prefixes that FencedResources may use as upstreams, such as `https://api.stripe.com`.",
+  ),
+  upstreamCaConfigMap: name.describe("ConfigMap with CAs to trust for upstreams, in addition to the system's."),
+  upstreamCaKey: key.describe("Key of the PEM bundle in that ConfigMap."),
+  answerSeconds: gatewayConfig.shape.answerSeconds.describe(
+    "Upstream response timeout in seconds. After it, the outcome of the request is unknown.",
+  ),
+  profiles: gatewayConfig.shape.profiles.describe(
+    "Custom upstream profiles by name, in addition to the built-in ones.",
+  ),
+  existingSecret: name.describe(
+    "Secret with the gateway's own database URL, for a member of `fenceline_worker`. Defaults to `database.existingSecret`.",
+  ),
+  key: z.string().describe("Key of the URL in that Secret. Defaults to `database.key`."),
+  clientCertificateSecret: name.describe(
+    "TLS Secret with the gateway's database client certificate. Defaults to `database.clientCertificateSecret` unless the gateway has its own URL.",
+  ),
+  resources: resources.describe("Requests and limits of the gateway container."),
+  affinity: z.looseObject({}).describe("Affinity of the gateway pods. If empty, replicas prefer different nodes."),
+  ...podValues("gateway"),
+});
 
 /**
- * What came after 0.1.0 may be missing: `helm upgrade --reuse-values` brings the values of the older chart and no default
- * of the newer one.
+ * Every value added after the first release is optional: `helm upgrade --reuse-values` supplies the older chart's values
+ * and none of this chart's defaults.
  */
 export const chartValues = z.strictObject({
-  global: z.looseObject({}).optional().describe("Of a parent chart; nothing here reads it."),
-  enabled: z.boolean().optional().describe("For the `condition` of a parent chart, which Helm reads."),
-  image: z
-    .strictObject({
-      repository: z.string().min(1).default(imageRepository).describe("Also the agents', and the policy's."),
-      tag: z.string().default("").describe("Default: the chart's appVersion."),
-      digest: z
-        .string()
-        .regex(/^(sha256:[0-9a-f]{64})?$/)
-        .optional()
-        .describe("Pins the image, also the agents', whatever the tag: sha256:…"),
-      pullPolicy: z.enum(["Always", "IfNotPresent", "Never"]).default("IfNotPresent"),
-    })
-    .describe("The one image."),
+  global: z.looseObject({}).optional().describe("Accepted from a parent chart and ignored."),
+  enabled: z.boolean().optional().describe("For the `condition` of a parent chart."),
+  image: z.strictObject({
+    repository: z
+      .string()
+      .min(1)
+      .default(imageRepository)
+      .describe("Repository that you pushed the image to. The controller, the gateway and agents share it."),
+    tag: z.string().default("").describe("Image tag. Defaults to the chart's `appVersion`."),
+    digest: z
+      .string()
+      .regex(/^(sha256:[0-9a-f]{64})?$/)
+      .optional()
+      .describe("Image digest (`sha256:…`). Overrides the tag, also for agents."),
+    pullPolicy: z
+      .enum(["Always", "IfNotPresent", "Never"])
+      .default("IfNotPresent")
+      .describe("Image pull policy, also for agents."),
+  }),
   imagePullSecrets: z
     .array(z.strictObject({ name: z.string().min(1) }))
-    .describe("Of our own pods; an injected pod needs its own."),
-  replicas: z.int().min(1).max(9).describe("All coordinate, one of them is the leader."),
+    .describe("Pull secrets of the controller and gateway pods. Injected pods need their own."),
+  replicas: z
+    .int()
+    .min(1)
+    .max(9)
+    .describe("Number of controller replicas. All of them grant leases; the leader also reconciles."),
   port: z
     .int()
     .min(1024)
     .max(65_535)
     .optional()
-    .describe("Of our pods, where agents and the API server reach them; the Service has 8443. Default 8443."),
+    .describe(
+      "Container port of the controller's API and webhook. Change it if a firewall blocks it for the control plane. The Service port stays 8443.",
+    ),
   hostNetwork: z
     .boolean()
     .optional()
-    .describe("Our pods on the nodes' own addresses, where the API server reaches no other."),
+    .describe("Run the controller on the host network, for clusters whose API server cannot reach pod IPs."),
   service: z
     .strictObject({
       ipFamilyPolicy: z
         .enum(["", "SingleStack", "PreferDualStack", "RequireDualStack"])
-        .optional()
-        .describe("Empty: SingleStack, as Kubernetes has it."),
+        .describe("Of both Services: `SingleStack` (if empty), `PreferDualStack` or `RequireDualStack`."),
       ipFamilies: z
         .array(z.enum(["IPv4", "IPv6"]))
         .max(2)
-        .optional()
-        .describe("The first is that of the Service's main address; empty: the cluster's."),
+        .describe("IP families of both Services, primary first. If empty, the cluster's default applies."),
     })
-    .optional()
-    .describe("Of the Service: IPv4, IPv6 or both."),
+    .partial()
+    .optional(),
+  webhook: z
+    .strictObject({
+      failurePolicy: z
+        .enum(["Fail", "Ignore"])
+        .optional()
+        .describe(
+          "`Fail` or `Ignore`. Labeled pods are rejected during a webhook outage either way: with `Ignore` by the admission policy, whose error omits the cause.",
+        ),
+    })
+    .optional(),
   openshift: z
     .boolean()
     .optional()
-    .describe("OpenShift gives each namespace its own users: no pod or agent of ours names one."),
-  logLevel: level,
-  metricsPerResource: z.boolean().describe("Also one series of tokens per resource."),
-  resources,
-  agent: z
-    .strictObject({
-      cpu: z.string().min(1).describe("What an agent requests."),
-      memory: z.string().min(1).describe("What an agent requests, and its limit."),
-      logLevel: level,
-    })
-    .describe("The sidecar; a pod's annotations may ask for other amounts."),
+    .describe(
+      "Omit user and group IDs so that OpenShift can assign them. Detected on install; set it for `helm template`.",
+    ),
+  logLevel: level.describe("Log level of the controller and the gateway: `debug`, `info`, `warn` or `error`."),
+  metricsPerResource: z.boolean().describe("Export token gauges for each FencedResource."),
+  resources: resources.describe("Requests and limits of the controller container."),
+  agent: z.strictObject({
+    cpu: z.string().min(1).describe("CPU request of injected agents. A pod annotation overrides it."),
+    memory: z
+      .string()
+      .min(1)
+      .describe("Memory request and limit of injected agents. A pod annotation overrides it."),
+    logLevel: level.describe("Log level of injected agents."),
+  }),
   watchNamespaces: z
     .array(name.min(1))
-    .describe("Namespaces that are served, each with a Role of ours; empty: all, with a ClusterRole."),
+    .describe(
+      "Namespaces to serve; all if empty. Each must exist and gets a Role. Labeled pods are rejected in other namespaces.",
+    ),
   secretNamespaces: z
     .array(name.min(1))
-    .describe("Namespaces whose Secrets may be read: those with resources guarded in PostgreSQL."),
-  database: z
-    .strictObject({
-      existingSecret: name.describe(
-        "Secret of our namespace with the URL of the central database; empty: none.",
-      ),
-      key: z.string().min(1),
-      caSecret: name.optional().describe("Secret of our namespace with the certificates to trust for it."),
-      caConfigMap: name.optional().describe("The same in a ConfigMap."),
-      caKey: z.string().min(1).optional().describe("Where in it they are, as PEM. Default ca.crt."),
-    })
-    .describe("For resources with `tokens.store: PostgreSQL`, and for the gateway's ledger."),
-  gateway: z
-    .strictObject({
-      enabled: z.boolean().optional().describe("Needs database.existingSecret."),
-      replicas: z.int().min(1).max(99).optional().describe("All serve. Default 2."),
-      allowedUpstreams: ofGateway.allowedUpstreams,
-      upstreamCaConfigMap: name
-        .optional()
-        .describe("ConfigMap of our namespace with the certificates to trust for them."),
-      upstreamCaKey: z.string().min(1).optional().describe("Where in it they are, as PEM. Default ca.crt."),
-      answerSeconds: ofGateway.answerSeconds,
-      profiles: ofGateway.profiles,
-      existingSecret: name
-        .optional()
-        .describe("Secret of our namespace with the URL for it, by a login with the role fenceline_worker."),
-      key: z.string().optional().describe("Where in it the URL is. Default: as in database."),
-      resources: resources.optional(),
-      affinity: z.looseObject({}).optional().describe("Empty: replicas prefer different nodes."),
-    })
-    .optional()
-    .describe("Before services that cannot compare tokens."),
+    .describe("Namespaces whose Secrets the controller may read. List those with PostgreSQL boundaries."),
+  database: z.strictObject({
+    existingSecret: name.describe(
+      "Secret with the URL of the central database, for a member of `fenceline_issuer`. Required by `tokens.store: PostgreSQL` and the gateway.",
+    ),
+    key: key.describe("Key of the URL in that Secret."),
+    caSecret: name.optional().describe("Secret with the CAs to trust for the central database."),
+    caConfigMap: name.optional().describe("ConfigMap with those CAs, instead of a Secret."),
+    caKey: key.optional().describe("Key of the PEM bundle in that Secret or ConfigMap."),
+    clientCertificateSecret: name
+      .optional()
+      .describe("TLS Secret (`tls.crt`, `tls.key`) with a client certificate for the central database."),
+  }),
+  gateway: gateway.partial().optional(),
   tasks: z
-    .strictObject({ enabled: z.boolean().optional() })
-    .optional()
-    .describe("FencedTasks; without them the controller may make no Jobs."),
-  certManager: z
     .strictObject({
-      enabled: z.boolean().describe("cert-manager keeps the certificate; else the controller does."),
-      issuerRef: z.strictObject({ name: z.string(), kind: z.string(), group: z.string() }),
+      enabled: z
+        .boolean()
+        .optional()
+        .describe("Run FencedTasks. `false` also removes the controller's permissions on Jobs."),
     })
-    .describe("Rendered only: not tried against a real cert-manager."),
-  serviceMonitor: z.strictObject({ enabled: z.boolean(), labels: texts }),
+    .optional(),
+  certManager: z.strictObject({
+    enabled: z
+      .boolean()
+      .describe(
+        "Get the serving certificate from cert-manager instead of the controller's own CA. Not tested against a running cert-manager.",
+      ),
+    issuerRef: z
+      .strictObject({ name: z.string(), kind: z.string(), group: z.string() })
+      .describe("Issuer of that certificate."),
+  }),
+  serviceMonitor: z.strictObject({
+    enabled: z.boolean().describe("Create ServiceMonitors for the controller and the gateway."),
+    labels: prometheusLabels,
+  }),
+  podMonitor: z
+    .strictObject({
+      enabled: z.boolean().describe("Create a PodMonitor for the agents in all served namespaces."),
+      labels: prometheusLabels,
+    })
+    .partial()
+    .optional(),
   prometheusRule: z
     .strictObject({
-      enabled: z.boolean().optional(),
-      labels: texts.optional(),
+      enabled: z.boolean().describe("Create a PrometheusRule with the alerts."),
+      labels: prometheusLabels,
       runbookUrl: z
         .string()
         .regex(/^(https?:\/\/\S+)?$/)
-        .optional()
         .describe(
-          "Where the folder docs/runbook is read; empty: alerts name the command that prints the page.",
+          "URL of your copy of `docs/runbook`, for links in alerts. If empty, alerts name the command that prints the page.",
         ),
     })
-    .optional()
-    .describe("Alerts, for the Prometheus operator."),
+    .partial()
+    .optional(),
   dashboard: z
     .strictObject({
-      enabled: z.boolean().optional(),
-      labels: texts.optional().describe("By which Grafana's sidecar finds it."),
+      enabled: z.boolean().describe("Create a ConfigMap with the Grafana dashboard."),
+      labels: strings.describe("Labels that Grafana's sidecar selects the ConfigMap by."),
     })
-    .optional()
-    .describe("A ConfigMap with a dashboard for Grafana."),
+    .partial()
+    .optional(),
   networkPolicy: z.strictObject({
-    enabled: z.boolean(),
-    egress: objects.describe("More that our pods may reach, as egress rules: the databases."),
+    enabled: z
+      .boolean()
+      .describe("Create NetworkPolicies that limit egress to DNS, ports 443 and 6443, and upstream ports."),
+    egress: objects.describe("Additional egress rules, for example for databases."),
   }),
-  podDisruptionBudget: z.strictObject({ enabled: z.boolean() }),
-  tolerations: objects,
-  affinity: z.looseObject({}).describe("Empty: replicas prefer different nodes."),
-  nodeSelector: texts,
-  priorityClassName: z.string(),
-  extraLabels: texts.describe("On every object of the chart that is not a policy or a definition."),
-  podAnnotations: texts,
+  podDisruptionBudget: z.strictObject({
+    enabled: z.boolean().describe("Create PodDisruptionBudgets that allow one unavailable replica."),
+  }),
+  tolerations: objects.describe("Tolerations of the controller and gateway pods."),
+  affinity: z
+    .looseObject({})
+    .describe("Affinity of the controller pods. If empty, replicas prefer different nodes."),
+  topologySpreadConstraints: objects
+    .optional()
+    .describe(
+      "Spread constraints of the controller and gateway pods. `labelSelector` defaults to the Deployment's own pods.",
+    ),
+  nodeSelector: strings.describe("Node selector of the controller and gateway pods."),
+  priorityClassName: z.string().describe("PriorityClass of the controller and gateway pods."),
+  extraLabels: strings.describe(
+    "Labels added to all objects except CRDs, admission configuration and the controller's and users' RBAC objects.",
+  ),
+  podAnnotations: strings.describe("Annotations of the controller and gateway pods."),
+  ...podValues("controller"),
 });

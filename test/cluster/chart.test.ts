@@ -50,8 +50,42 @@ const issuer = {
 const database = { existingSecret: "central" };
 const gateway = { database, gateway: { enabled: true } };
 
+const proxy = { name: "proxy", image: "mirror.example/proxy:1" };
+const scratch = { extraVolumes: [{ name: "scratch", emptyDir: {} }] };
+const spread = { maxSkew: 1, topologyKey: zone.topologyKey, whenUnsatisfiable: "DoNotSchedule" };
+
+type ValueCase = [value: unknown, rendered: string | RegExp, others?: object];
+
+/** Values that the controller and the gateway both have. */
+const podValues: Record<string, ValueCase> = {
+  "serviceAccount.annotations": [{ "example.com/role": "db" }, /annotations:\n {4}example.com\/role: db/],
+  extraEnv: [[{ name: "TZ", value: "UTC" }], "- name: TZ"],
+  extraVolumes: [scratch.extraVolumes, "name: scratch"],
+  extraVolumeMounts: [[{ name: "scratch", mountPath: "/scratch" }], "mountPath: /scratch", scratch],
+  extraContainers: [[proxy], "image: mirror.example/proxy:1"],
+  extraInitContainers: [[{ ...proxy, restartPolicy: "Always" }], /initContainers:\s+- image: mirror/],
+};
+const clientCertificate = /keyFile: \/etc\/fenceline-database-client\/tls.key[^]*secretName: client/;
+
 /** Each value, what it is set to, and what is rendered of it. Others that it needs come along. */
-const values: Record<string, [value: unknown, rendered: string | RegExp, others?: object]> = {
+const values: Record<string, ValueCase> = {
+  ...podValues,
+  ...Object.fromEntries(
+    Object.entries(podValues).map(([name, [value, rendered, others]]): [string, ValueCase] => [
+      `gateway.${name}`,
+      [value, rendered, { database, gateway: { enabled: true, ...others } }],
+    ]),
+  ),
+  "database.clientCertificateSecret": ["client", clientCertificate, { database }],
+  "gateway.clientCertificateSecret": ["client", clientCertificate, gateway],
+  "webhook.failurePolicy": ["Ignore", /NoneOnDryRun\s+failurePolicy: Ignore/],
+  "podMonitor.enabled": [true, /kind: PodMonitor[^]*any: true[^]*port: fenceline/],
+  "podMonitor.labels": [{ team: "c" }, "team: c", { podMonitor: { enabled: true } }],
+  topologySpreadConstraints: [
+    [spread],
+    /name: fenceline\s+maxSkew: 1[^]*name: fenceline-gateway\s+maxSkew: 1/,
+    gateway,
+  ],
   "image.repository": ["mirror.example:5000/fenceline", "image: mirror.example:5000/fenceline:0.1.0"],
   "image.tag": ["1.2.3", "image: ghcr.io/fenceline/fenceline:1.2.3"],
   "image.digest": [digest, `image: ghcr.io/fenceline/fenceline@${digest}`],
@@ -183,22 +217,46 @@ test("it works below a parent chart, which gives it global and enabled", async (
   expect(documents(template(helm, ["--set", "fenceline.enabled=false"], parent))).toEqual([]);
 }, 60_000);
 
-test("the values of an older chart do, as `helm upgrade --reuse-values` brings them", async () => {
-  const older = path.join(folder, "older");
+test.each([
+  // These values have no port, which changes the configuration and so the checksum in the pod template.
+  ["dc53770", ["ConfigMap", "Deployment"]],
+  ["158f451", []],
+])("renders with only the values of release %s, as with `--reuse-values`", async (release, changedKinds) => {
+  const older = path.join(folder, release);
   await cp(chart, older, { recursive: true });
-  await cp(path.join(root, "test/released/values.yaml"), path.join(older, "values.yaml"));
+  await cp(path.join(root, `test/released/values-${release}.yaml`), path.join(older, "values.yaml"));
   const objects = (text: string): unknown[] => parseAllDocuments(text).map((document) => document.toJS());
   const reused = documents(template(helm, [], older)).filter((document) => !base.has(document));
-  // The configuration says no port, and so the pod's template has another checksum.
-  expect(reused.map((document) => (objects(document)[0] as { kind: string }).kind)).toEqual([
-    "ConfigMap",
-    "Deployment",
-  ]);
-  await accepted(reused);
+  expect(reused.map((document) => (objects(document)[0] as { kind: string }).kind)).toEqual(changedKinds);
   const enabled = ["--set", "database.existingSecret=central,gateway.enabled=true"];
   const added = documents(template(helm, enabled, older)).filter((document) => !base.has(document));
   expect(added.join("")).toContain("name: fenceline-gateway");
   await accepted(added);
+}, 60_000);
+
+test("the API server accepts the examples in the chart's README", async () => {
+  const examples = [...readFileSync(path.join(chart, "README.md"), "utf8").matchAll(/```yaml\n([^]*?)```/g)];
+  expect(examples).not.toEqual([]);
+  for (const [, example = ""] of examples) {
+    const file = path.join(folder, "example.yaml");
+    await writeFile(file, example);
+    await accepted(documents(template(helm, ["--values", file])).filter((document) => !base.has(document)));
+  }
+}, 60_000);
+
+test("the documented uninstall without Helm keeps exactly the CRDs and the namespace", async () => {
+  const guide = readFileSync(path.join(root, "docs/operations/upgrade.md"), "utf8");
+  const [, file = "", selector = ""] = /`kubectl delete -f (\S+) -l '(\S+)'`/.exec(guide) ?? [];
+  const deleted = async (...flags: string[]) =>
+    (await cluster.kubectl(["delete", "-f", path.join(root, file), "--dry-run=client", "-o", "name", ...flags])).split("\n");
+  const selected = await deleted("-l", selector);
+  const kept = (await deleted()).filter((name) => !selected.includes(name));
+  expect(kept.map((name) => name.split("/")[1])).toEqual([
+    "fenceline-system",
+    "fencedresources.fenceline.dev",
+    "fencedsequences.fenceline.dev",
+    "fencedtasks.fenceline.dev",
+  ]);
 }, 60_000);
 
 describe("the gateway", () => {
@@ -228,6 +286,14 @@ describe("the gateway", () => {
       allowedUpstreams: ["https://api.example", "http://bank.shop.svc:8080/v1"],
       answerSeconds: 80,
     });
+  });
+
+  test("gets the controller's client certificate only if it shares the controller's URL", () => {
+    const mounts = (...settings: string[]) =>
+      JSON.stringify(named(rendered("database.clientCertificateSecret=issuer", ...settings), "Deployment"));
+    expect(mounts()).toContain('"secretName":"issuer"');
+    expect(mounts("gateway.existingSecret=ledger")).not.toContain("database-client");
+    expect(mounts("gateway.key=worker")).not.toContain("database-client");
   });
 
   test("reads resources, asks who calls, and may do nothing else", () => {
@@ -282,6 +348,8 @@ describe("values that cannot be meant are refused in one line", () => {
     [["gateway.allowedUpstreams={api.example}"], /allowedUpstreams/],
     [["image.digest=latest"], /digest/],
     [["port=443"], /port/],
+    [["webhook.failurePolicy=Open"], /failurePolicy/],
+    [["database.clientCertificateSecret=a"], /client certificate and no existingSecret/],
   ])("%s", (settings, message) => {
     expect(() =>
       template(

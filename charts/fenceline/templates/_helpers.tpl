@@ -44,8 +44,8 @@ fenceline-gateway.{{ .Release.Namespace }}.svc
 {{- end }}
 
 {{- /*
-Of the certificate. localhost: people come by `kubectl port-forward`. The gateway's names are always there: whoever
-switches it on finds a certificate that is good for it.
+DNS names of the serving certificate. localhost is for `kubectl port-forward`. The gateway's names are always included,
+so that enabling it needs no new certificate.
 */}}
 {{- define "fenceline.names" -}}
 {{- $names := list -}}
@@ -125,7 +125,26 @@ podAntiAffinity:
 {{- end }}
 {{- end }}
 
-{{- /* Addresses of a Service. */}}
+{{- /* A gateway with its own database role must not receive the controller's certificate. */}}
+{{- define "fenceline.gateway.clientCertificateSecret" -}}
+{{- with .Values.gateway -}}
+{{- if .clientCertificateSecret }}{{ .clientCertificateSecret }}
+{{- else if not (or .existingSecret .key) }}{{ $.Values.database.clientCertificateSecret | default "" }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Takes a list of the spread constraints and the labels for those without a selector. */}}
+{{- define "fenceline.spread" -}}
+{{- $selector := dict "matchLabels" (last . | fromYaml) -}}
+{{- $constraints := list -}}
+{{- range first . -}}
+{{- $constraints = append $constraints (set (deepCopy .) "labelSelector" (.labelSelector | default $selector)) -}}
+{{- end -}}
+{{ toYaml $constraints }}
+{{- end }}
+
+{{- /* IP families of a Service. */}}
 {{- define "fenceline.families" -}}
 {{- with .Values.service }}
 {{- with .ipFamilyPolicy }}
@@ -151,6 +170,10 @@ database:
   urlFile: /etc/fenceline-database/url
   {{- if or $database.caSecret $database.caConfigMap }}
   caFile: /etc/fenceline-database-ca/{{ $database.caKey | default "ca.crt" }}
+  {{- end }}
+  {{- if include "fenceline.gateway.clientCertificateSecret" $ }}
+  certFile: /etc/fenceline-database-client/tls.crt
+  keyFile: /etc/fenceline-database-client/tls.key
   {{- end }}
 allowedUpstreams: {{ .allowedUpstreams | default list | toJson }}
 {{- if .upstreamCaConfigMap }}

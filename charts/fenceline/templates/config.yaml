@@ -5,6 +5,9 @@
 {{- if and (or .caSecret .caConfigMap) (not .existingSecret) }}
 {{- fail "database has certificates to trust and no existingSecret: name the Secret with its URL" }}
 {{- end }}
+{{- if and .clientCertificateSecret (not .existingSecret) }}
+{{- fail "database has a client certificate and no existingSecret: name the Secret with its URL" }}
+{{- end }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -47,5 +50,9 @@ data:
       urlFile: /etc/fenceline-database/{{ .Values.database.key }}
       {{- if or .Values.database.caSecret .Values.database.caConfigMap }}
       caFile: /etc/fenceline-database-ca/{{ .Values.database.caKey | default "ca.crt" }}
+      {{- end }}
+      {{- if .Values.database.clientCertificateSecret }}
+      certFile: /etc/fenceline-database-client/tls.crt
+      keyFile: /etc/fenceline-database-client/tls.key
       {{- end }}
     {{- end }}

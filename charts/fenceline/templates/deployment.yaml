@@ -8,7 +8,7 @@ spec:
   replicas: {{ .Values.replicas }}
   strategy:
     {{- if .Values.hostNetwork }}
-    # Two that want the same port of one node would wait for one another.
+    # A surge pod could not be scheduled while the old one holds the host port.
     rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
     {{- else }}
     # A new replica serves before an old one leaves.
@@ -31,6 +31,9 @@ spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       {{- end }}
+      {{- with .Values.extraInitContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: controller
           {{- include "fenceline.container" . | nindent 10 }}
@@ -38,6 +41,9 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - { name: https, containerPort: {{ .Values.port | default 8443 }} }
             - { name: ops, containerPort: 9464 }
@@ -50,6 +56,15 @@ spec:
             - { name: database-ca, mountPath: /etc/fenceline-database-ca, readOnly: true }
             {{- end }}
             {{- end }}
+            {{- if .Values.database.clientCertificateSecret }}
+            - { name: database-client, mountPath: /etc/fenceline-database-client, readOnly: true }
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
         - name: config
           configMap: { name: fenceline-config }
@@ -60,6 +75,16 @@ spec:
         {{- . | nindent 8 }}
         {{- end }}
         {{- end }}
+        {{- with .Values.database.clientCertificateSecret }}
+        - name: database-client
+          secret: { secretName: {{ . }} }
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{- include "fenceline.spread" (list . (include "fenceline.selector" $)) | nindent 8 }}
+      {{- end }}
       affinity:
         {{- if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}

@@ -14,7 +14,7 @@ webhooks:
     admissionReviewVersions:
       - v1
     sideEffects: NoneOnDryRun
-    failurePolicy: Fail
+    failurePolicy: {{ (.Values.webhook).failurePolicy | default "Fail" }}
     reinvocationPolicy: IfNeeded
     matchPolicy: Equivalent
     timeoutSeconds: 5

@@ -203,9 +203,11 @@ it("the webhook's certificate counts where it is valid, and signed by whom the A
     ).map(({ message, hint }) => `${message} > ${hint}`);
   expect(judge(other.cert + authority.cert, serving.cert)).toEqual([]);
   const sound = trusting(authority.cert);
+  const ignoring = { ...sound, webhooks: sound.webhooks.map((each) => ({ ...each, failurePolicy: "Ignore" })) };
+  expect(judgeWebhook(ignoring, { chain: serving.cert, authorities: "" }, now, installation)).toEqual([]);
   for (const change of [
     { webhooks: [] },
-    { webhooks: [{ ...sound.webhooks[0], failurePolicy: "Ignore" }] },
+    { webhooks: [{ ...sound.webhooks[0], rules: [] }] },
     {
       webhooks: [{ ...sound.webhooks[0], objectSelector: { matchLabels: { "fenceline.dev/inject": "no" } } }],
     },

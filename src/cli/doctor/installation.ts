@@ -213,15 +213,15 @@ const isTrusted = (chain: string, bundle: string): boolean => {
   );
 };
 
-/** Whether each pod with the label is sent, and refused while nobody answers. */
+/** Whether every labeled pod is sent to the webhook. Either failure policy is valid: the pod policy fails closed. */
 const isAsked = ({ webhooks = [] }: WebhookConfiguration, namespace: string): boolean => {
   const { webhooks: wanted } = injectionWebhook({ systemNamespace: namespace, service: "fenceline" }) as {
     webhooks: JsonSchema[];
   };
-  return wanted.every(({ failurePolicy, rules, objectSelector }, at) => {
+  return wanted.every(({ rules, objectSelector }, at) => {
     const found = webhooks[at] as JsonSchema | undefined;
     return (
-      covers(found, { failurePolicy, rules, objectSelector }) &&
+      covers(found, { rules, objectSelector }) &&
       covers(objectSelector, found?.["objectSelector"]) &&
       Object.keys((found?.["namespaceSelector"] as JsonSchema | undefined) ?? {}).every(
         (key) => key === "matchExpressions",

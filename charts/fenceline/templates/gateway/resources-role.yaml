@@ -1,0 +1,18 @@
+{{- if (.Values.gateway).enabled }}
+{{- range $served := .Values.watchNamespaces | default (list "") | uniq }}
+---
+# Which service is behind which resource.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ if not $served }}Cluster{{ end }}Role
+metadata:
+  {{- with $served }}
+  namespace: {{ . }}
+  {{- end }}
+  name: fenceline-gateway-resources
+  labels: {{- include "fenceline.gateway.labels" $ | nindent 4 }}
+rules:
+  - apiGroups: [fenceline.dev]
+    resources: [fencedresources]
+    verbs: [list, watch]
+{{- end }}
+{{- end }}

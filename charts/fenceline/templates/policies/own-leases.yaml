@@ -1,0 +1,40 @@
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: own-leases.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Fenceline's own accounts write no Lease but those of fenced resources and the one by which a leader is elected.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - coordination.k8s.io
+        apiVersions:
+          - v1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - leases
+  matchConditions:
+    - name: ours
+      expression: request.userInfo.username in ['system:serviceaccount:{{ .Release.Namespace }}:fenceline-controller']
+  validations:
+    - expression: object.metadata.?labels[?'fenceline.dev/resource'].hasValue() || object.metadata.namespace == '{{ .Release.Namespace }}' && object.metadata.name == 'controller.fenceline.dev'
+      message: Fenceline writes only Leases with the label fenceline.dev/resource, and controller.fenceline.dev in {{ .Release.Namespace }}
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: own-leases.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: own-leases.fenceline.dev
+  validationActions:
+    - Deny

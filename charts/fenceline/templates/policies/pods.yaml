@@ -1,0 +1,64 @@
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: pods.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: A pod that asks for Fenceline never runs without its agent, whether the webhook is away, ignored or deleted; and what it asked for stays as it was.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+        - key: fenceline.dev/inject
+          operator: Exists
+    resourceRules:
+      - apiGroups:
+          - ""
+        apiVersions:
+          - v1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - pods
+  variables:
+    - name: inject
+      expression: object.metadata.?labels[?'fenceline.dev/inject'].orValue('')
+    - name: agents
+      expression: object.spec.?initContainers.orValue([]).filter(c, c.name == 'fenceline-agent')
+  validations:
+    - expression: oldObject != null || variables.inject in ['true', 'false']
+      message: the label fenceline.dev/inject must be "true" or "false"
+      reason: Invalid
+    - expression: oldObject != null || variables.inject != 'true' || size(variables.agents) == 1
+      message: "this pod asks for Fenceline (label fenceline.dev/inject) and got no agent: the webhook inject.fenceline.dev is not there, is ignored, or does not serve this namespace"
+      reason: Forbidden
+    - expression: oldObject != null || variables.inject != 'true' || variables.agents.all(c, (c.image.startsWith('{{ .Values.image.repository }}:') || c.image.startsWith('{{ .Values.image.repository }}@')) && !has(c.command) && c.?args.orValue([]) == ['agent'] && c.?restartPolicy.orValue('') == 'Always' && !has(c.lifecycle) && c.?ports.orValue([]).all(p, string(p.containerPort) == '7474') && has(c.startupProbe) && has(c.startupProbe.httpGet) && string(c.startupProbe.httpGet.port) == '7474')
+      message: "the container fenceline-agent is not the one that Fenceline injects (image of {{ .Values.image.repository }}, its arguments, port and probe): remove it from the pod, and let the webhook add it"
+      reason: Forbidden
+    - expression: oldObject == null || variables.inject != 'true' || variables.agents.all(c, (c.image.startsWith('{{ .Values.image.repository }}:') || c.image.startsWith('{{ .Values.image.repository }}@')) || oldObject.spec.?initContainers.orValue([]).exists(o, o.name == c.name && o.image == c.image))
+      message: "the container fenceline-agent keeps an image of {{ .Values.image.repository }}: name the containers that get another one"
+      reason: Forbidden
+    - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/inject'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/inject'].orValue('')
+      message: "the label fenceline.dev/inject of a pod stays as it is: make a new pod"
+      reason: Invalid
+    - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/task'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/task'].orValue('')
+      message: "the label fenceline.dev/task of a pod stays as it is: its agent has read it. Make a new pod"
+      reason: Invalid
+    - expression: oldObject == null || ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'].all(key, object.metadata.?annotations[?key].orValue('') == oldObject.metadata.?annotations[?key].orValue(''))
+      message: "the annotations fenceline.dev/… of a pod stay as they are: its agent has read them. Make a new pod"
+      reason: Invalid
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: pods.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: pods.fenceline.dev
+  validationActions:
+    - Deny

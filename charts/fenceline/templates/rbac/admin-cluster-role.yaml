@@ -1,0 +1,12 @@
+{{- /* Generated from deploy/rbac by `npm run generate`: change it there. */}}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-admin
+  labels:
+    app.kubernetes.io/name: fenceline
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [fenceline.dev]
+    resources: [fencedresources]
+    verbs: [force, reconcile]

@@ -1,0 +1,32 @@
+{{- /* Generated from deploy/rbac by `npm run generate`: change it there. */}}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-controller
+  labels:
+    app.kubernetes.io/name: fenceline
+rules:
+  # Deleting one is left to people, who confirm it.
+  - apiGroups: [fenceline.dev]
+    resources: [fencedsequences]
+    verbs: [get, list, watch, create]
+  - apiGroups: [fenceline.dev]
+    resources: [fencedsequences/status]
+    verbs: [update]
+  # Who calls, and what he may.
+  - apiGroups: [authentication.k8s.io]
+    resources: [tokenreviews]
+    verbs: [create]
+  - apiGroups: [authorization.k8s.io]
+    resources: [subjectaccessreviews]
+    verbs: [create]
+  # The uid of kube-system is the identity of the cluster, which marks the issuer of tokens.
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: [kube-system]
+    verbs: [get]
+  # Whom to trust when pods are injected.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [inject.fenceline.dev]
+    verbs: [get, update]

@@ -1,0 +1,15 @@
+{{- /* Generated from deploy/rbac by `npm run generate`: change it there. */}}
+# What people get through the usual roles: `view` sees, `edit` changes and acquires, `admin` also takes away.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-view
+  labels:
+    app.kubernetes.io/name: fenceline
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [fenceline.dev]
+    resources: [fencedresources, fencedtasks]
+    verbs: [get, list, watch]
