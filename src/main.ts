@@ -47,6 +47,9 @@ const apiServerOf = (
   throw new Error("not in a pod: name the API server by kubeconfig.file in the configuration");
 };
 
+const processMetrics = async () =>
+  (await import("./runtime/process-metrics.ts")).makeProcessMetrics(versionOf());
+
 const endInOrder = () => process.kill(process.pid, "SIGTERM");
 
 /** Runs the command that the arguments name, and leaves its exit code. */
@@ -91,6 +94,7 @@ export const main = async (): Promise<void> => {
         clock: systemClock,
         random: systemRandom,
         process,
+        processMetrics: await processMetrics(),
         hostname: env["POD_NAME"] ?? hostname(),
         connect: (onRequest) =>
           makeTransport({ access, clock: systemClock, onRequest, userAgent: "fenceline-controller" }),
@@ -108,7 +112,13 @@ export const main = async (): Promise<void> => {
       const config = await readGatewayConfig(file);
       const access = loadKubeConfig(apiServerOf(config, env), systemClock);
       const transport = makeTransport({ access, clock: systemClock, userAgent: "fenceline-gateway" });
-      await serveGateway(config, { clock: systemClock, random: systemRandom, process, transport });
+      await serveGateway(config, {
+        clock: systemClock,
+        random: systemRandom,
+        process,
+        processMetrics: await processMetrics(),
+        transport,
+      });
     },
     async dev(flags) {
       serves = true;

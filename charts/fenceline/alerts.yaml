@@ -3,65 +3,74 @@ groups:
   - name: fenceline
     rules:
       - alert: FencelineNobodyGranted
-        expr: sum(rate(fenceline_acquire_total{outcome=~"boundary_closed|forbidden|issuer_mismatch|not_ready|outcome_unknown|overloaded|store_unavailable|tokens_exhausted|unknown_resource"}[5m])) > 0 or max(fenceline_unserved_resources) > 0
+        expr: sum by (cluster, namespace) (rate(fenceline_acquire_total{outcome=~"boundary_closed|issuer_mismatch|not_ready|outcome_unknown|overloaded|store_unavailable|tokens_exhausted"}[5m])) > 0 or max by (cluster, namespace) (fenceline_unserved_resources) > 0
         for: 15m
         labels:
           severity: critical
         annotations:
-          summary: Somebody wants a resource and is not granted it, though it is free or for a reason that waiting does not end.
-          doctor: FL009, FL010, FL011, FL012, FL013
+          summary: Acquire requests keep failing, or a free resource is not granted to its waiters.
+          doctor: FL010, FL011, FL012, FL013
           runbook: kubectl fence runbook FencelineNobodyGranted
+      - alert: FencelineCallerMisconfigured
+        expr: sum by (cluster, namespace, caller_namespace, outcome) (rate(fenceline_caller_errors_total[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A workload keeps requesting a resource that does not exist or that it may not acquire.
+          doctor: FL009
+          runbook: kubectl fence runbook FencelineCallerMisconfigured
       - alert: FencelineGuaranteeLost
-        expr: max by (reason) (fenceline_unmet_conditions{type="BoundaryGuarded",reason!~"NoBoundary|BoundaryClosed"}) > 0
+        expr: max by (cluster, namespace, reason) (fenceline_unmet_conditions{type="BoundaryGuarded",reason!~"NoBoundary|BoundaryClosed"}) > 0
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: A resource names a boundary, and stale writes may get past it.
+          summary: A resource's boundary may accept stale writes.
           doctor: FL018
           runbook: kubectl fence runbook FencelineGuaranteeLost
       - alert: FencelineBoundaryClosed
-        expr: max by (reason) (fenceline_unmet_conditions{type="BoundaryGuarded",reason="BoundaryClosed"}) > 0
+        expr: max by (cluster, namespace, reason) (fenceline_unmet_conditions{type="BoundaryGuarded",reason="BoundaryClosed"}) > 0
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: A boundary was restarted, restored or replaced, and refuses all writes since.
+          summary: A boundary was restarted, restored or replaced, and rejects all writes.
           doctor: FL018
           runbook: kubectl fence runbook FencelineBoundaryClosed
       - alert: FencelineRefusalsRise
-        expr: (sum(rate(fenceline_stale_rejections_total[15m])) + sum(rate(fenceline_missing_token_rejections_total[15m]))) > 10 / 900 and (sum(rate(fenceline_stale_rejections_total[15m])) + sum(rate(fenceline_missing_token_rejections_total[15m]))) > 3 * (sum(rate(fenceline_stale_rejections_total[1d])) + sum(rate(fenceline_missing_token_rejections_total[1d])))
+        expr: (sum by (cluster, namespace) (rate(fenceline_stale_rejections_total[15m])) + sum by (cluster, namespace) (rate(fenceline_missing_token_rejections_total[15m]))) > 10 / 900 and (sum by (cluster, namespace) (rate(fenceline_stale_rejections_total[15m])) + sum by (cluster, namespace) (rate(fenceline_missing_token_rejections_total[15m]))) > 3 * (sum by (cluster, namespace) (rate(fenceline_stale_rejections_total[1d])) + sum by (cluster, namespace) (rate(fenceline_missing_token_rejections_total[1d])))
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Boundaries refuse many more writes than they did over the last day.
+          summary: Boundaries reject many more writes than they did over the last day.
           doctor: FL019
           runbook: kubectl fence runbook FencelineRefusalsRise
       - alert: FencelineNeedsReconciliation
-        expr: max(fenceline_reconciliation_pending) > 0 or max(fenceline_tasks{state="NeedsReconciliation"}) > 0
+        expr: max by (cluster, namespace) (fenceline_reconciliation_pending) > 0 or max by (cluster, namespace) (fenceline_tasks{state="NeedsReconciliation"}) > 0
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: "Nobody knows what became of an effect outside, or of a task: a person has to look."
+          summary: A side effect or task has an unknown outcome that an operator must resolve.
           doctor: FL014
           runbook: kubectl fence runbook FencelineNeedsReconciliation
       - alert: FencelineCertificateExpires
-        expr: min(fenceline_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+        expr: min by (cluster, namespace) (fenceline_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: The coordinator's certificate ends in less than a week, and was not renewed.
+          summary: The coordinator's certificate expires in less than a week and was not renewed.
           doctor: FL008
           runbook: kubectl fence runbook FencelineCertificateExpires
       - alert: FencelineMetricsMissing
-        expr: absent(fenceline_acquire_total)
+        expr: (count by (cluster, namespace) (last_over_time(fenceline_acquire_waiters[1d])) unless count by (cluster, namespace) (fenceline_acquire_waiters)) or absent_over_time(fenceline_acquire_waiters[1d])
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "Prometheus has no metrics of Fenceline: no other alert can fire."
+          summary: Prometheus has no metrics from a Fenceline installation, so its other alerts cannot fire.
           doctor: FL007
           runbook: kubectl fence runbook FencelineMetricsMissing

@@ -13,7 +13,7 @@ import { after, elapsed, type MonoTime, type WallTime } from "../core/time.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import { kindOf } from "./kinds.ts";
-import { makeQueue } from "./work-queue.ts";
+import { makeQueue, type QueueOptions } from "./work-queue.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "./types.ts";
 
 /** What an event is about. */
@@ -114,7 +114,7 @@ const cleanNote = (note: string): string => {
   return `${kept}…`;
 };
 
-export interface EventRecorderOptions extends RuntimeDeps {
+export interface EventRecorderOptions extends RuntimeDeps, Pick<QueueOptions, "metrics"> {
   client: Pick<KubeClient, "create" | "patch">;
   /** Who reports, as `kubectl describe` shows it. */
   controller: string;
@@ -283,6 +283,7 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
 
   const queue = makeQueue({
     name: "events",
+    metrics: options.metrics,
     reconcile: writeNext,
     concurrency: 2,
     clock,

@@ -2,6 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
 import { makeLogger, silentLogger } from "../runtime/logger.ts";
+import { makeMetrics } from "../runtime/metrics.ts";
 import { backoffMs } from "./backoff.ts";
 import { makeQueue, type Reconcile } from "./work-queue.ts";
 
@@ -9,7 +10,9 @@ const world = (reconcile: Reconcile, concurrency = 1) => {
   const clock = makeFakeClock();
   const lines: string[] = [];
   const seconds: number[] = [];
+  const metrics = makeMetrics({ perResource: false });
   const queue = makeQueue({
+    metrics,
     name: "test",
     reconcile,
     concurrency,
@@ -19,7 +22,7 @@ const world = (reconcile: Reconcile, concurrency = 1) => {
     duration: { observe: (value) => seconds.push(value) },
     backoff: { baseMs: 100, ceilingMs: 1000 },
   });
-  return { clock, queue, lines, seconds };
+  return { clock, queue, lines, seconds, metrics };
 };
 
 /** A reconcile whose runs end when the test says so. */
@@ -39,6 +42,21 @@ const gated = () => {
 };
 
 describe("the work queue", () => {
+  it("reports its depth, active workers and errors, and is empty after draining", async () => {
+    const { reconcile, end } = gated();
+    const { queue, metrics } = world(reconcile);
+    const { depth, active, errors } = metrics.queues;
+    const read = () =>
+      Promise.all([depth, active, errors].map(async (each) => (await each.get()).values[0]?.value));
+    for (const key of ["a", "b", "c"]) queue.add(key);
+    await settle();
+    expect(await read()).toEqual([2, 1, 0]);
+    await end(new Error("conflict"));
+    expect(await read()).toEqual([1, 1, 1]);
+    await Promise.all([queue.drain(new AbortController().signal), end()]);
+    expect(await read()).toEqual([0, 0, 1]);
+  });
+
   it("runs a key once for a burst of adds, and once more for those that came while it ran", async () => {
     const { started, reconcile, end } = gated();
     const { queue } = world(reconcile);

@@ -13,6 +13,7 @@
  */
 import { after, elapsed, type MonoTime } from "../core/time.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
+import type { Metrics } from "../runtime/metrics.ts";
 import { errorOf } from "../core/message.ts";
 import { backoffMs } from "./backoff.ts";
 
@@ -38,8 +39,9 @@ export interface Queue {
 }
 
 export interface QueueOptions extends RuntimeDeps {
-  /** Said in every log line. */
+  /** Identifies the queue in logs and metrics. */
   name: string;
+  metrics?: Pick<Metrics, "queues"> | undefined;
   reconcile: Reconcile;
   concurrency: number;
   /** Observes the seconds of every run. */
@@ -65,6 +67,16 @@ export const makeQueue = (options: QueueOptions): Queue => {
   const abort = new AbortController();
   let draining = false;
   let startPlanned = false;
+
+  const metrics = options.metrics?.queues;
+  const labels = { queue: name };
+  const updateGauges = (): void => {
+    metrics?.depth.set(labels, waiting.size);
+    metrics?.active.set(labels, runs.size);
+  };
+  // A series must exist at zero for its first increase to show in a rate.
+  metrics?.errors.inc(labels, 0);
+  updateGauges();
 
   const entryOf = (key: string): QueuedKey => {
     const known = entries.get(key);
@@ -106,7 +118,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
     queueMicrotask(() => {
       startPlanned = false;
       for (const key of waiting) {
-        if (runs.size >= concurrency) return;
+        if (runs.size >= concurrency) break;
         waiting.delete(key);
         const run = runOnce(key, entryOf(key));
         runs.add(run);
@@ -115,6 +127,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
           planStart();
         });
       }
+      updateGauges();
     });
   };
 
@@ -130,6 +143,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
       if (abort.signal.aborted) log.debug({ queue: name, resource: key }, "reconcile aborted");
       else {
         entry.failures++;
+        metrics?.errors.inc(labels);
         const retryMs = Math.round(backoffMs(entry.failures, backoff, random));
         log.warn(
           { queue: name, resource: key, failures: entry.failures, retryMs, error: errorOf(error) },
@@ -138,7 +152,9 @@ export const makeQueue = (options: QueueOptions): Queue => {
         addAfter(key, retryMs);
       }
     }
-    duration?.observe(elapsed(start, clock.mono()) / 1000);
+    const seconds = elapsed(start, clock.mono()) / 1000;
+    duration?.observe(seconds);
+    metrics?.duration.observe(labels, seconds);
     entry.running = false;
     if (entry.again && !draining) waiting.add(key);
     entry.again = false;

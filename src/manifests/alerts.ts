@@ -1,69 +1,76 @@
-/** What Prometheus watches for: the chart's rules and the index of the runbook are made of this list. Each has a page there. */
+/** The alerts. The chart's rules and the runbook index are generated from this list; each alert has a runbook page. */
 import { stringify } from "yaml";
 import type { CheckCode } from "../api/checks.ts";
 import type { ProblemCode } from "../api/problem.ts";
+import { installationLabels } from "./installation-labels.ts";
 import { notice } from "./manifests.ts";
 
 interface Alert {
-  /** What is so when it fires, in one sentence. */
+  /** The firing condition, in one sentence. */
   summary: string;
-  /** `critical`: somebody has to look now. */
+  /** `critical` needs an immediate response. */
   severity: "critical" | "warning";
+  /** Every aggregation uses {@link by}, which keeps installations apart. */
   expr: string;
-  /** For how long it has to be so. */
   for: string;
-  /** The checks of `fenceline doctor` that find the cause: their codes lead to its page. */
+  /** The checks of `fenceline doctor` that find the cause. Their codes open this alert's page. */
   checks: readonly CheckCode[];
 }
 
-/** Answers to acquire that stay the same until somebody does something. */
+const by = (...labels: string[]): string => `by (${[...installationLabels, ...labels].join(", ")})`;
+
+/** Acquire outcomes that need an operator if they persist. A caller's own mistakes have a separate alert. */
 const stuck = [
   "boundary_closed",
-  "forbidden",
   "issuer_mismatch",
   "not_ready",
   "outcome_unknown",
   "overloaded",
   "store_unavailable",
   "tokens_exhausted",
-  "unknown_resource",
 ] as const satisfies readonly ProblemCode[];
 
-/** Writes a second that boundaries refused. */
+/** Rejected writes per second. */
 const refused = (window: string): string =>
   ["stale", "missing_token"]
-    .map((why) => `sum(rate(fenceline_${why}_rejections_total[${window}]))`)
+    .map((why) => `sum ${by()} (rate(fenceline_${why}_rejections_total[${window}]))`)
     .join(" + ");
 
 /** Resources whose boundary is not in order, by reason: each replica counts all of them. */
 const unguarded = (reason: string): string =>
-  `max by (reason) (fenceline_unmet_conditions{type="BoundaryGuarded",reason${reason}}) > 0`;
+  `max ${by("reason")} (fenceline_unmet_conditions{type="BoundaryGuarded",reason${reason}}) > 0`;
 
 const alerts = {
   FencelineNobodyGranted: {
-    summary:
-      "Somebody wants a resource and is not granted it, though it is free or for a reason that waiting does not end.",
+    summary: "Acquire requests keep failing, or a free resource is not granted to its waiters.",
     severity: "critical",
-    expr: `sum(rate(fenceline_acquire_total{outcome=~"${stuck.join("|")}"}[5m])) > 0 or max(fenceline_unserved_resources) > 0`,
+    expr: `sum ${by()} (rate(fenceline_acquire_total{outcome=~"${stuck.join("|")}"}[5m])) > 0 or max ${by()} (fenceline_unserved_resources) > 0`,
     for: "15m",
-    checks: ["FL009", "FL010", "FL011", "FL012", "FL013"],
+    checks: ["FL010", "FL011", "FL012", "FL013"],
+  },
+  FencelineCallerMisconfigured: {
+    summary: "A workload keeps requesting a resource that does not exist or that it may not acquire.",
+    severity: "warning",
+    expr: `sum ${by("caller_namespace", "outcome")} (rate(fenceline_caller_errors_total[5m])) > 0`,
+    for: "15m",
+    checks: ["FL009"],
   },
   FencelineGuaranteeLost: {
-    summary: "A resource names a boundary, and stale writes may get past it.",
+    summary: "A resource's boundary may accept stale writes.",
     severity: "critical",
     expr: unguarded('!~"NoBoundary|BoundaryClosed"'),
     for: "5m",
     checks: ["FL018"],
   },
   FencelineBoundaryClosed: {
-    summary: "A boundary was restarted, restored or replaced, and refuses all writes since.",
+    summary: "A boundary was restarted, restored or replaced, and rejects all writes.",
     severity: "critical",
     expr: unguarded('="BoundaryClosed"'),
     for: "5m",
     checks: ["FL018"],
   },
   FencelineRefusalsRise: {
-    summary: "Boundaries refuse many more writes than they did over the last day.",
+    summary: "Boundaries reject many more writes than they did over the last day.",
     severity: "warning",
     // More than ten in 15 minutes, and three times the day's average.
     expr: `(${refused("15m")}) > 10 / 900 and (${refused("15m")}) > 3 * (${refused("1d")})`,
@@ -71,23 +78,24 @@ const alerts = {
     checks: ["FL019"],
   },
   FencelineNeedsReconciliation: {
-    summary: "Nobody knows what became of an effect outside, or of a task: a person has to look.",
+    summary: "A side effect or task has an unknown outcome that an operator must resolve.",
     severity: "warning",
-    expr: 'max(fenceline_reconciliation_pending) > 0 or max(fenceline_tasks{state="NeedsReconciliation"}) > 0',
+    expr: `max ${by()} (fenceline_reconciliation_pending) > 0 or max ${by()} (fenceline_tasks{state="NeedsReconciliation"}) > 0`,
     for: "15m",
     checks: ["FL014"],
   },
   FencelineCertificateExpires: {
-    summary: "The coordinator's certificate ends in less than a week, and was not renewed.",
+    summary: "The coordinator's certificate expires in less than a week and was not renewed.",
     severity: "warning",
-    expr: "min(fenceline_certificate_expiry_timestamp_seconds) - time() < 7 * 86400",
+    expr: `min ${by()} (fenceline_certificate_expiry_timestamp_seconds) - time() < 7 * 86400`,
     for: "1h",
     checks: ["FL008"],
   },
   FencelineMetricsMissing: {
-    summary: "Prometheus has no metrics of Fenceline: no other alert can fire.",
+    summary: "Prometheus has no metrics from a Fenceline installation, so its other alerts cannot fire.",
     severity: "warning",
-    expr: "absent(fenceline_acquire_total)",
+    // absent() alone would let one healthy installation hide the loss of another.
+    expr: `(count ${by()} (last_over_time(fenceline_acquire_waiters[1d])) unless count ${by()} (fenceline_acquire_waiters)) or absent_over_time(fenceline_acquire_waiters[1d])`,
     for: "10m",
     checks: ["FL007"],
   },

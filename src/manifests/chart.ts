@@ -23,7 +23,10 @@ const placeholders = {
 const keepOnUninstall = (definition: JsonSchema): JsonSchema => {
   const metadata = definition["metadata"] as { labels?: object };
   const labels = { ...metadata.labels, [`${group}/keep`]: "true" };
-  return { ...definition, metadata: { ...metadata, labels, annotations: { "helm.sh/resource-policy": "keep" } } };
+  return {
+    ...definition,
+    metadata: { ...metadata, labels, annotations: { "helm.sh/resource-policy": "keep" } },
+  };
 };
 
 const certManagerAnnotation = `  {{- if .Values.certManager.enabled }}

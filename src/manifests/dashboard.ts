@@ -1,15 +1,28 @@
-/** The dashboard for Grafana: few panels, each of which answers one question of an operator. */
+/** The Grafana dashboard. It shows one installation at a time. */
+import { installationLabels } from "./installation-labels.ts";
 
 interface Panel {
-  /** The question. */
   title: string;
-  /** How to read the answer. */
   description: string;
-  /** As Grafana calls it. Numbers of the same things are stacked: their height is the sum. */
-  unit: "short" | "s" | "opm";
-  /** Queries, by what the legend calls their series. */
+  /** A Grafana unit. Panels with `short` are stacked. */
+  unit: "short" | "s" | "opm" | "bytes";
+  /** PromQL by legend. {@link scopeToInstallation} adds the installation's labels. */
   queries: Record<string, string>;
 }
+
+/** An empty variable matches series without that label. */
+const matchers = installationLabels.map((label) => `${label}="$${label}"`);
+
+const scopeToInstallation = (query: string): string =>
+  query.replaceAll(
+    /\b((?:fenceline|nodejs|process)_\w+)(?:\{([^}]*)\})?/g,
+    (_, metric: string, own?: string) => `${metric}{${matchers.concat(own ?? []).join(",")}}`,
+  );
+
+/** Other programs in the namespace export the same process metrics. */
+const perReplica = (metric: string): Record<string, string> => ({
+  "{{instance}}": `${metric} and on (instance) fenceline_build_info`,
+});
 
 const quantiles = (metric: string): Record<string, string> =>
   Object.fromEntries(
@@ -30,26 +43,26 @@ const perMinuteBy = (label: string, series: string): Record<string, string> => (
 
 const panels: readonly Panel[] = [
   {
-    title: "Who waits?",
-    description: "Attempts that wait for a resource now. `fenceline why` says what for.",
+    title: "Waiters",
+    description: "Attempts waiting for a resource. `fenceline why` explains the wait.",
     unit: "short",
     queries: { waiting: "sum(fenceline_acquire_waiters)" },
   },
   {
-    title: "How long does a grant take?",
-    description: "From the request to its answer, waiting included.",
+    title: "Acquire latency",
+    description: "Includes the time spent waiting.",
     unit: "s",
     queries: quantiles("acquire_duration_seconds"),
   },
   {
-    title: "What do those hear who ask?",
-    description: "Answers to acquire. `busy` is a question without a wait, or a wait that was too short.",
+    title: "Acquire outcomes",
+    description: "`busy`: the request did not wait, or its wait timed out.",
     unit: "opm",
     queries: perMinuteBy("outcome", "acquire_total"),
   },
   {
-    title: "Whose writes are refused?",
-    description: "Writes with an old token, or without any, that a boundary refused.",
+    title: "Rejected writes",
+    description: "Writes that a boundary rejected for a stale or missing fencing token.",
     unit: "opm",
     queries: {
       "old token": perMinute("stale_rejections_total"),
@@ -57,15 +70,15 @@ const panels: readonly Panel[] = [
     },
   },
   {
-    title: "What is guaranteed?",
+    title: "Guarantees",
     description: "Resources by guarantee.",
     unit: "short",
     queries: { "{{guarantee}}": "max by (guarantee) (fenceline_resources)" },
   },
   {
-    title: "What is not in order?",
+    title: "Unmet conditions",
     description:
-      "Resources of which a condition does not hold, by its reason; no data: all is well. `fenceline doctor` names them.",
+      "Resources with a false condition, by reason; empty when healthy. `fenceline doctor` names them.",
     unit: "short",
     queries: {
       // `Ready` repeats what the others say.
@@ -74,9 +87,8 @@ const panels: readonly Panel[] = [
     },
   },
   {
-    title: "What needs a person?",
-    description:
-      "Effects and tasks of which nobody knows what became, and resources that are free and not granted to those who wait.",
+    title: "Needs an operator",
+    description: "Side effects and tasks with an unknown outcome, and free resources that have waiters.",
     unit: "short",
     queries: {
       effects: "max(fenceline_reconciliation_pending)",
@@ -85,39 +97,84 @@ const panels: readonly Panel[] = [
     },
   },
   {
-    title: "Who loses a resource?",
-    description: "Attempts that were told that their right is gone, by reason; no data: none.",
+    title: "Lost leases",
+    description: "Requests rejected because the lease was lost, by reason.",
     unit: "opm",
     queries: perMinuteBy("reason", "lease_lost_total"),
   },
   {
-    title: "How close do holders come to their deadline?",
-    description: "Time since the last renewal, at each renewal: a third of the lease's duration is usual.",
+    title: "Lease age at renewal",
+    description: "A third of the lease duration is normal.",
     unit: "s",
     queries: quantiles("lease_age_seconds"),
   },
   {
-    title: "How long is a resource idle between two holders?",
-    description: "From the moment it could be taken to the next grant.",
+    title: "Handover time",
+    description: "Time from a resource becoming available to the next grant.",
     unit: "s",
     queries: quantiles("handover_duration_seconds"),
   },
   {
-    title: "How fast is the coordinator?",
-    description: "From a renewal's arrival to its answer.",
+    title: "Renew latency",
+    description: "Measured at the coordinator.",
     unit: "s",
     queries: quantiles("renew_duration_seconds"),
   },
   {
-    title: "What does the API server answer?",
-    description: "Requests of Fenceline, by HTTP status; `none`: there was no answer.",
+    title: "API server requests",
+    description: "By HTTP status; `none`: no response.",
     unit: "opm",
     queries: perMinuteBy("code", "kube_requests_total"),
   },
+  {
+    title: "Leaders",
+    description: "Should be 1. Without a leader, leases are still served but nothing is reconciled.",
+    unit: "short",
+    queries: { leaders: "sum(fenceline_leader)" },
+  },
+  {
+    title: "Work queue depth",
+    description: "Objects waiting to be reconciled.",
+    unit: "short",
+    queries: { "{{queue}}": "sum by (queue) (fenceline_workqueue_depth)" },
+  },
+  {
+    title: "Reconcile errors",
+    description: "Failed reconciles are retried with backoff. The leader's log has the cause.",
+    unit: "opm",
+    queries: { "{{queue}}": perMinute("reconcile_errors_total", " by (queue)") },
+  },
+  {
+    title: "Event-loop lag",
+    description: "99th percentile, including the 10 ms sampling interval. Lag delays every renewal.",
+    unit: "s",
+    queries: perReplica("nodejs_eventloop_lag_p99_seconds"),
+  },
+  {
+    title: "Memory",
+    description: "Resident memory of each replica.",
+    unit: "bytes",
+    queries: perReplica("process_resident_memory_bytes"),
+  },
+  {
+    title: "Versions",
+    description: "Controller and gateway replicas by version.",
+    unit: "short",
+    queries: { "{{version}}": "sum by (version) (fenceline_build_info)" },
+  },
 ];
 
-/** The one data source of all panels: whoever looks chooses it. */
 const datasource = { type: "prometheus", uid: "${datasource}" };
+
+/** Each variable offers the values that exist under the variables before it. */
+const installationVariables = installationLabels.map((name, index) => ({
+  name,
+  type: "query",
+  datasource,
+  query: `label_values(fenceline_acquire_waiters{${matchers.slice(0, index).join(",")}}, ${name})`,
+  // On every change of the time range.
+  refresh: 2,
+}));
 
 const stacked = { fillOpacity: 30, stacking: { mode: "normal", group: "A" } };
 
@@ -131,7 +188,10 @@ export const dashboard = (): string =>
       refresh: "30s",
       time: { from: "now-6h", to: "now" },
       templating: {
-        list: [{ name: "datasource", label: "Data source", type: "datasource", query: "prometheus" }],
+        list: [
+          { name: "datasource", label: "Data source", type: "datasource", query: "prometheus" },
+          ...installationVariables,
+        ],
       },
       panels: panels.map(({ title, description, unit, queries }, index) => ({
         id: index + 1,
@@ -147,7 +207,7 @@ export const dashboard = (): string =>
         targets: Object.entries(queries).map(([legendFormat, expr], query) => ({
           refId: String.fromCodePoint(65 + query),
           datasource,
-          expr,
+          expr: scopeToInstallation(expr),
           legendFormat,
         })),
       })),

@@ -46,7 +46,9 @@ const gateway = z.strictObject({
   allowedUpstreams: gatewayConfig.shape.allowedUpstreams.describe(
     "URL prefixes that FencedResources may use as upstreams, such as `https://api.stripe.com`.",
   ),
-  upstreamCaConfigMap: name.describe("ConfigMap with CAs to trust for upstreams, in addition to the system's."),
+  upstreamCaConfigMap: name.describe(
+    "ConfigMap with CAs to trust for upstreams, in addition to the system's.",
+  ),
   upstreamCaKey: key.describe("Key of the PEM bundle in that ConfigMap."),
   answerSeconds: gatewayConfig.shape.answerSeconds.describe(
     "Upstream response timeout in seconds. After it, the outcome of the request is unknown.",
@@ -62,7 +64,9 @@ const gateway = z.strictObject({
     "TLS Secret with the gateway's database client certificate. Defaults to `database.clientCertificateSecret` unless the gateway has its own URL.",
   ),
   resources: resources.describe("Requests and limits of the gateway container."),
-  affinity: z.looseObject({}).describe("Affinity of the gateway pods. If empty, replicas prefer different nodes."),
+  affinity: z
+    .looseObject({})
+    .describe("Affinity of the gateway pods. If empty, replicas prefer different nodes."),
   ...podValues("gateway"),
 });
 
@@ -138,7 +142,9 @@ export const chartValues = z.strictObject({
     .describe(
       "Omit user and group IDs so that OpenShift can assign them. Detected on install; set it for `helm template`.",
     ),
-  logLevel: level.describe("Log level of the controller and the gateway: `debug`, `info`, `warn` or `error`."),
+  logLevel: level.describe(
+    "Log level of the controller and the gateway: `debug`, `info`, `warn` or `error`.",
+  ),
   metricsPerResource: z.boolean().describe("Export token gauges for each FencedResource."),
   resources: resources.describe("Requests and limits of the controller container."),
   agent: z.strictObject({

@@ -8,17 +8,20 @@ const names = [
   "acquire_waiters",
   "advance_duration_seconds",
   "boundary_mark_regressions_total",
+  "caller_errors_total",
   "certificate_expiry_timestamp_seconds",
   "evictions_total",
   "handover_duration_seconds",
   "hold_duration_seconds",
   "kube_requests_total",
+  "leader",
   "lease_age_seconds",
   "lease_expired_total",
   "lease_lost_total",
   "missing_token_rejections_total",
   "ownership_transfers_total",
   "reconcile_duration_seconds",
+  "reconcile_errors_total",
   "reconciliation_pending",
   "release_total",
   "renew_duration_seconds",
@@ -36,6 +39,9 @@ const names = [
   "unserved_resources",
   "watch_restarts_total",
   "webhook_duration_seconds",
+  "workqueue_active_workers",
+  "workqueue_depth",
+  "workqueue_work_duration_seconds",
 ].map((name) => `fenceline_${name}`);
 
 const namesOf = (text: string): string[] =>
@@ -74,7 +80,19 @@ describe("metrics", () => {
       .getMetricsAsArray()
       .flatMap((metric) => ("labelNames" in metric ? (metric.labelNames as string[]) : []));
     expect([...new Set(labels)].toSorted()).toEqual(
-      ["boundary", "code", "guarantee", "outcome", "reason", "resource", "state", "type", "verb"].toSorted(),
+      [
+        "boundary",
+        "caller_namespace",
+        "code",
+        "guarantee",
+        "outcome",
+        "queue",
+        "reason",
+        "resource",
+        "state",
+        "type",
+        "verb",
+      ].toSorted(),
     );
   });
 

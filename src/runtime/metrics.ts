@@ -37,7 +37,7 @@ export const outcomes = {
 const transferReasons = ["released", "superseded", "forced", "deleted"] as const;
 
 /** Boundaries that can refuse a stale write. */
-const boundaries = ["PostgreSQL", "Gateway", "Kubernetes"] as const;
+const boundaries = ["PostgreSQL", "Gateway"] as const;
 
 const fast = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 const leaseSeconds = [0.5, 1, 2, 3, 5, 7.5, 10, 15, 20, 30, 60, 120, 300, 900, 3600];
@@ -66,6 +66,29 @@ const counter = <Label extends string = never>(
 const histogram = (registers: Registry[], name: string, help: string, buckets: number[]): Histogram =>
   new Histogram({ name: prefixed(name), help, buckets, registers });
 
+const makeQueueMetrics = (registers: Registry[]) => {
+  const byQueue = { labelNames: ["queue"] as const, registers };
+  return {
+    depth: new Gauge({ ...byQueue, name: prefixed("workqueue_depth"), help: "Keys waiting for a worker." }),
+    active: new Gauge({
+      ...byQueue,
+      name: prefixed("workqueue_active_workers"),
+      help: "Reconciles in progress.",
+    }),
+    duration: new Histogram({
+      ...byQueue,
+      name: prefixed("workqueue_work_duration_seconds"),
+      help: "Duration of one reconcile.",
+      buckets: fast,
+    }),
+    errors: new Counter({
+      ...byQueue,
+      name: prefixed("reconcile_errors_total"),
+      help: "Reconciles that failed and will be retried.",
+    }),
+  };
+};
+
 export interface MetricsOptions {
   /** Also reports the tokens of each resource: one series per resource and kind. */
   perResource: boolean;
@@ -87,11 +110,18 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
   const to = [registry];
   return {
     registry,
-    acquireTotal: counter(to, "acquire_total", "Answers to acquire.", { outcome: outcomes.acquire }),
+    acquireTotal: counter(to, "acquire_total", "Acquire requests by outcome.", { outcome: outcomes.acquire }),
+    callerErrorsTotal: counter<"caller_namespace" | "outcome">(
+      to,
+      "caller_errors_total",
+      "Acquire requests that were denied or named an unknown resource, by the caller's namespace.",
+      {},
+      ["caller_namespace", "outcome"],
+    ),
     acquireDuration: histogram(
       to,
       "acquire_duration_seconds",
-      "Time from an acquire's arrival to its answer, waiting included.",
+      "Latency of acquire requests, including the wait.",
       fast,
     ),
     acquireWaiters: new Gauge({
@@ -99,23 +129,18 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
       help: "Attempts that wait on this replica.",
       registers: to,
     }),
-    renewTotal: counter(to, "renew_total", "Answers to renew.", { outcome: outcomes.renew }),
-    renewDuration: histogram(
-      to,
-      "renew_duration_seconds",
-      "Time from a renewal's arrival to its answer.",
-      fast,
-    ),
-    releaseTotal: counter(to, "release_total", "Answers to release.", { outcome: outcomes.release }),
+    renewTotal: counter(to, "renew_total", "Renew requests by outcome.", { outcome: outcomes.renew }),
+    renewDuration: histogram(to, "renew_duration_seconds", "Latency of renew requests.", fast),
+    releaseTotal: counter(to, "release_total", "Release requests by outcome.", { outcome: outcomes.release }),
     leaseExpiredTotal: counter(
       to,
       "lease_expired_total",
-      "Leases that ran out with a holder and were taken by another.",
+      "Leases that expired and were granted to another holder.",
     ),
     leaseLostTotal: counter(
       to,
       "lease_lost_total",
-      "Answers to attempts that had lost their right, by reason.",
+      "Requests rejected because the lease was lost, by reason.",
       {
         reason: lossReasons,
       },
@@ -142,24 +167,24 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
     staleRejectionsTotal: counter(
       to,
       "stale_rejections_total",
-      "Writes with an old token that a boundary refused.",
+      "Writes rejected for a stale fencing token.",
       { boundary: boundaries },
     ),
     missingTokenRejectionsTotal: counter(
       to,
       "missing_token_rejections_total",
-      "Writes without a token that a boundary refused.",
+      "Writes rejected for a missing fencing token.",
       { boundary: boundaries },
     ),
     evictionsTotal: counter(
       to,
       "evictions_total",
-      "Sessions ended because they kept a boundary from learning of a token.",
+      "Database sessions terminated because they blocked a boundary advance.",
     ),
     advanceDuration: histogram(
       to,
       "advance_duration_seconds",
-      "Time that a boundary took to learn of a token.",
+      "Time to advance a boundary's high-water mark.",
       fast,
     ),
     boundaryMarkRegressionsTotal: counter(
@@ -190,7 +215,7 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
     }),
     unservedResources: new Gauge({
       name: prefixed("unserved_resources"),
-      help: "FencedResources that somebody waits for though they are free. Each replica counts all of them.",
+      help: "Free FencedResources that have waiters. Each replica counts all of them.",
       registers: to,
       collect() {
         this.set(unserved());
@@ -198,12 +223,12 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
     }),
     certificateExpiry: new Gauge({
       name: prefixed("certificate_expiry_timestamp_seconds"),
-      help: "Until when the certificate counts that this replica shows, as Unix time.",
+      help: "Expiry of this replica's serving certificate, as Unix time.",
       registers: to,
     }),
     reconciliationPending: new Gauge({
       name: prefixed("reconciliation_pending"),
-      help: "Effects outside of which nobody knows what became, over all resources.",
+      help: "Side effects with an unknown outcome, across all resources.",
       registers: to,
     }),
     /** Set by the leader alone. */
@@ -213,24 +238,20 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
       labelNames: ["state"] as const,
       registers: to,
     }),
-    taskRefusalsTotal: counter(
-      to,
-      "task_refusals_total",
-      "What attempts at tasks said when they did not count any more.",
-    ),
-    taskResultsTotal: counter(to, "task_results_total", "Ends that tasks took as theirs, by state.", {
+    taskRefusalsTotal: counter(to, "task_refusals_total", "Rejected updates from superseded task attempts."),
+    taskResultsTotal: counter(to, "task_results_total", "Finished tasks by final state.", {
       state: ["Succeeded", "Failed", "NeedsReconciliation"],
     }),
     taskRecovery: histogram(
       to,
       "task_recovery_seconds",
-      "From the end of an attempt that lost its place to the start of the next one.",
+      "Time from an interrupted attempt to the start of the next one.",
       leaseSeconds,
     ),
     taskEffects: histogram(
       to,
       "task_effects_adopted",
-      "Effects outside that were done for a task by its end, each counted once.",
+      "Distinct side effects completed per finished task.",
       [0, 1, 2, 5, 10, 100, 1000],
     ),
     tokensReservedTotal: counter(to, "tokens_reserved_total", "Tokens reserved from sequences."),
@@ -238,11 +259,17 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
     kubeRequestsTotal: counter<"verb" | "resource" | "code">(
       to,
       "kube_requests_total",
-      "Requests to the API server; code is the HTTP status, or `none` without an answer.",
+      "Requests to the API server; code is the HTTP status, or `none` without a response.",
       {},
       ["verb", "resource", "code"],
     ),
     watchRestartsTotal: counter(to, "watch_restarts_total", "Watches that were opened again."),
+    leader: new Gauge({
+      name: prefixed("leader"),
+      help: "1 while this replica is the leader, otherwise 0.",
+      registers: to,
+    }),
+    queues: makeQueueMetrics(to),
     reconcileDuration: histogram(to, "reconcile_duration_seconds", "Time of one reconcile.", fast),
     webhookDuration: histogram(to, "webhook_duration_seconds", "Time to decide on one pod.", fast),
     /** Only with `perResource`. Remove the series of a resource that is gone. */
@@ -266,25 +293,21 @@ export const makeGatewayMetrics = () => {
   const refused = { boundary: ["Gateway"] } as const;
   return {
     registry,
-    effectSendsTotal: counter(to, "effect_sends_total", "Requests for effects that were begun."),
-    effectsTotal: counter(to, "effects_total", "Requests for effects, by what they came to.", {
+    effectSendsTotal: counter(to, "effect_sends_total", "Side-effect requests sent upstream."),
+    effectsTotal: counter(to, "effects_total", "Side-effect requests by outcome.", {
       state: ["succeeded", "rejected", "undone", "unknown"],
     }),
-    effectUnknownTotal: counter(
-      to,
-      "effect_unknown_total",
-      "Requests for effects of which nobody knows what became.",
-    ),
+    effectUnknownTotal: counter(to, "effect_unknown_total", "Side-effect requests with an unknown outcome."),
     staleRejectionsTotal: counter(
       to,
       "stale_rejections_total",
-      "Writes with an old token that a boundary refused.",
+      "Writes rejected for a stale fencing token.",
       refused,
     ),
     missingTokenRejectionsTotal: counter(
       to,
       "missing_token_rejections_total",
-      "Writes without a token that a boundary refused.",
+      "Writes rejected for a missing fencing token.",
       refused,
     ),
   };

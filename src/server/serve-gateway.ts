@@ -1,5 +1,6 @@
 /** The gateway as a process of its own, put together. */
 import { readFile } from "node:fs/promises";
+import type { Registry } from "prom-client";
 import type { FencedResource } from "../api/fenced-resource.ts";
 import type { GatewayConfig } from "../api/gateway-config.ts";
 import { problem } from "../api/problem.ts";
@@ -29,6 +30,8 @@ export interface GatewayEnvironment {
   clock: Clock;
   random: Random;
   process: ProcessLike;
+  /** Omitted if the gateway is embedded in another process. */
+  processMetrics?: Registry;
   /** The way to the API server. */
   transport: ClosableTransport;
 }
@@ -130,7 +133,7 @@ const makeOps = (
   makeOpsServer({
     ...deps,
     ops: {
-      metrics: [registry],
+      metrics: deps.processMetrics ? [registry, deps.processMetrics] : [registry],
       live: [],
       ready: [
         { name: "running", fault: () => (isEnding() ? "shutting down" : undefined) },

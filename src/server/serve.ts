@@ -1,4 +1,5 @@
 /** The long-running process: coordinator and controller on one set of watches, put together. */
+import type { Registry } from "prom-client";
 import type { ControllerConfig } from "../api/config.ts";
 import { leaderLease } from "../api/names.ts";
 import { type DriverOverrides, startBoundaries } from "../boundary/registry.ts";
@@ -7,6 +8,7 @@ import { releaseForEndedPods } from "../controller/resource/ended-pods.ts";
 import { makeUnservedCount } from "../controller/resource/unserved.ts";
 import { runTasks } from "../controller/task/controller.ts";
 import { makeAuth } from "../coordinator/auth.ts";
+import { countCallerError } from "../coordinator/caller-errors.ts";
 import { makeCoordinator } from "../coordinator/coordinator.ts";
 import { addRoutes } from "../coordinator/http.ts";
 import { makeLeaseCache } from "../coordinator/lease-cache.ts";
@@ -46,6 +48,8 @@ export interface ServeEnvironment {
   process: ProcessLike;
   /** The way to the API server; calls `onRequest` for each request. */
   connect: (onRequest: (count: RequestCount) => void) => ClosableTransport;
+  /** Omitted if the server is embedded in another process. */
+  processMetrics?: Registry;
   /** Name of the pod, else of the host. */
   hostname: string;
   /** What stands around the same code where it serves a developer's machine. */
@@ -179,7 +183,16 @@ const addApi = (
     if (isEnding()) reply.header("connection", "close");
   });
   const auth = makeAuth({ client, clock });
-  addRoutes(api, { coordinator, auth, onRefused: makeAcquireRefusalEvents(events), state });
+  const recordRefusal = makeAcquireRefusalEvents(events);
+  addRoutes(api, {
+    coordinator,
+    auth,
+    onRefused(who, resource, why) {
+      countCallerError(metrics, who, why);
+      recordRefusal(who, resource, why);
+    },
+    state,
+  });
   if (config.tasks)
     addTaskRoutes(api, { auth, client, tasks, resources: taskResources, namespaces: config.watchNamespaces });
   else refuseTasks(api);
@@ -192,13 +205,18 @@ const addApi = (
 };
 
 /** Metrics and health, on a port of their own. */
-const makeOps = ({ clock, random, log, metrics }: Base, watches: Watches, isEnding: () => boolean) =>
+const makeOps = (
+  { clock, random, log, metrics }: Base,
+  watches: Watches,
+  isEnding: () => boolean,
+  processMetrics: Registry | undefined,
+) =>
   makeOpsServer({
     clock,
     random,
     log,
     ops: {
-      metrics: [metrics.registry],
+      metrics: processMetrics ? [metrics.registry, processMetrics] : [metrics.registry],
       live: [],
       ready: [
         { name: "running", fault: () => (isEnding() ? "shutting down" : undefined) },
@@ -223,6 +241,8 @@ const campaign = (
     ref: { namespace: config.namespace, name: leaderLease },
     identity: `${replica}/${random.uuid()}`,
     async lead(signal) {
+      base.metrics.leader.set(1);
+      signal.addEventListener("abort", () => base.metrics.leader.set(0));
       // A pod's agent cannot start before its namespace has our CA bundle: publish it once the pod is seen.
       const onPod = (namespace: string) => certificates.changed(namespace);
       await Promise.all([
@@ -316,7 +336,7 @@ export const serve = async (config: ControllerConfig, environment: ServeEnvironm
   const isEnding = () => lifecycle.stopping.aborted;
   local?.extend(api);
   addApi(api, base, parts, isEnding);
-  const ops = makeOps(base, parts.watches, isEnding);
+  const ops = makeOps(base, parts.watches, isEnding, environment.processMetrics);
   const watching = startWatches(parts.watches);
   endInOrder(lifecycle, parts, {
     // On a developer's machine nobody else could serve them.

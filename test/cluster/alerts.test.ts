@@ -37,6 +37,12 @@ test("without metrics there is one alert, and with them none", async () => {
   await expect.poll(() => prometheus.firing(), soon).toEqual([]);
 });
 
+test("the controller reports its leadership and its work queues", async () => {
+  expect(await prometheus.query("fenceline_leader == 1")).toHaveLength(1);
+  const queues = (await prometheus.query("fenceline_workqueue_depth")).map(({ metric }) => metric["queue"]);
+  expect(queues).toEqual(expect.arrayContaining(["events", "fencedresources", "fencedtasks", "pods"]));
+});
+
 test("who waits for what is free is found, though no answer tells of it", async () => {
   const guarded = await world.guarded();
   const { resource, namespace } = guarded;
@@ -70,6 +76,18 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
     ]);
     const caller = await world.caller(namespace);
     await expect.poll(async () => (await caller.acquire(resource)).body["code"], soon).toBe("not_ready");
+  },
+  async FencelineCallerMisconfigured() {
+    const { namespace } = await world.guarded();
+    const caller = await world.caller(namespace);
+    // A new series has a rate only once it has increased between two scrapes.
+    const failing = async () => {
+      await caller.acquire(`${namespace}/misspelled`);
+      await caller.acquire("kube-system/orders");
+      const series = await prometheus.query(`ALERTS{caller_namespace="${namespace}"}`);
+      return new Set(series.map(({ metric }) => metric["outcome"]));
+    };
+    await expect.poll(failing, soon).toEqual(new Set(["forbidden", "unknown_resource"]));
   },
   async FencelineGuaranteeLost() {
     await world.declare(await world.table());
@@ -135,7 +153,9 @@ test("each panel of the dashboard has a value in each of its series", async () =
   const { panels } = JSON.parse(await readFile(path.join(chart, "dashboard.json"), "utf8"));
   for (const { title, targets } of panels)
     for (const { expr } of targets) {
-      const series = await prometheus.query(expr.replaceAll("$__rate_interval", "5m"));
+      const series = await prometheus.query(
+        expr.replaceAll("$__rate_interval", "5m").replaceAll(/\$(cluster|namespace)/g, ""),
+      );
       const values = series.map(({ value }) => Number(value[1]));
       expect(values.filter(Number.isFinite), `${title}: ${expr}`).not.toEqual([]);
     }

@@ -221,18 +221,22 @@ test.each([
   // These values have no port, which changes the configuration and so the checksum in the pod template.
   ["dc53770", ["ConfigMap", "Deployment"]],
   ["158f451", []],
-])("renders with only the values of release %s, as with `--reuse-values`", async (release, changedKinds) => {
-  const older = path.join(folder, release);
-  await cp(chart, older, { recursive: true });
-  await cp(path.join(root, `test/released/values-${release}.yaml`), path.join(older, "values.yaml"));
-  const objects = (text: string): unknown[] => parseAllDocuments(text).map((document) => document.toJS());
-  const reused = documents(template(helm, [], older)).filter((document) => !base.has(document));
-  expect(reused.map((document) => (objects(document)[0] as { kind: string }).kind)).toEqual(changedKinds);
-  const enabled = ["--set", "database.existingSecret=central,gateway.enabled=true"];
-  const added = documents(template(helm, enabled, older)).filter((document) => !base.has(document));
-  expect(added.join("")).toContain("name: fenceline-gateway");
-  await accepted(added);
-}, 60_000);
+])(
+  "renders with only the values of release %s, as with `--reuse-values`",
+  async (release, changedKinds) => {
+    const older = path.join(folder, release);
+    await cp(chart, older, { recursive: true });
+    await cp(path.join(root, `test/released/values-${release}.yaml`), path.join(older, "values.yaml"));
+    const objects = (text: string): unknown[] => parseAllDocuments(text).map((document) => document.toJS());
+    const reused = documents(template(helm, [], older)).filter((document) => !base.has(document));
+    expect(reused.map((document) => (objects(document)[0] as { kind: string }).kind)).toEqual(changedKinds);
+    const enabled = ["--set", "database.existingSecret=central,gateway.enabled=true"];
+    const added = documents(template(helm, enabled, older)).filter((document) => !base.has(document));
+    expect(added.join("")).toContain("name: fenceline-gateway");
+    await accepted(added);
+  },
+  60_000,
+);
 
 test("the API server accepts the examples in the chart's README", async () => {
   const examples = [...readFileSync(path.join(chart, "README.md"), "utf8").matchAll(/```yaml\n([^]*?)```/g)];
@@ -248,7 +252,17 @@ test("the documented uninstall without Helm keeps exactly the CRDs and the names
   const guide = readFileSync(path.join(root, "docs/operations/upgrade.md"), "utf8");
   const [, file = "", selector = ""] = /`kubectl delete -f (\S+) -l '(\S+)'`/.exec(guide) ?? [];
   const deleted = async (...flags: string[]) =>
-    (await cluster.kubectl(["delete", "-f", path.join(root, file), "--dry-run=client", "-o", "name", ...flags])).split("\n");
+    (
+      await cluster.kubectl([
+        "delete",
+        "-f",
+        path.join(root, file),
+        "--dry-run=client",
+        "-o",
+        "name",
+        ...flags,
+      ])
+    ).split("\n");
   const selected = await deleted("-l", selector);
   const kept = (await deleted()).filter((name) => !selected.includes(name));
   expect(kept.map((name) => name.split("/")[1])).toEqual([

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { parse } from "yaml";
 import type { AlertName } from "../../src/manifests/alerts.ts";
 import { makeGatewayMetrics, makeMetrics, type MetricsOptions } from "../../src/runtime/metrics.ts";
+import { makeProcessMetrics } from "../../src/runtime/process-metrics.ts";
 
 const chart = path.join(import.meta.dirname, "../../charts/fenceline");
 const rulesFile = path.join(chart, "alerts.yaml");
@@ -53,6 +54,8 @@ const calmMinute = ({ metrics }: Installation): void => {
   metrics.handoverDuration.observe(0.02);
   metrics.ownershipTransfersTotal.inc({ reason: "released" });
   metrics.tasks.set({ state: "Running" }, 1);
+  metrics.queues.depth.set({ queue: "pods" }, 0);
+  metrics.queues.errors.inc({ queue: "pods" }, 0);
   metrics.kubeRequestsTotal.inc({ verb: "update", resource: "leases", code: "200" });
 };
 
@@ -62,6 +65,13 @@ const faults: Record<
   [(installation: Installation) => void, labels?: Record<string, string>]
 > = {
   FencelineNobodyGranted: [({ metrics }) => metrics.acquireTotal.inc({ outcome: "not_ready" })],
+  FencelineCallerMisconfigured: [
+    ({ metrics }) => {
+      metrics.acquireTotal.inc({ outcome: "forbidden" });
+      metrics.callerErrorsTotal.inc({ caller_namespace: "shop", outcome: "forbidden" });
+    },
+    { caller_namespace: "shop", outcome: "forbidden" },
+  ],
   FencelineGuaranteeLost: [
     ({ resources }) => resources.push(resource("False", "BoundaryOpen")),
     { reason: "BoundaryOpen" },
@@ -75,13 +85,15 @@ const faults: Record<
   FencelineCertificateExpires: [({ metrics }) => metrics.certificateExpiry.set(6 * 86_400)],
 };
 
+const runtime = { registry: makeProcessMetrics("1.0.0") };
+
 /** Each series as it is read, and whether it only rises. */
 const read = async ({
   metrics,
   gateway,
 }: Installation): Promise<Map<string, [value: number, rises: boolean]>> => {
   const found = new Map<string, [number, boolean]>();
-  for (const [instance, { registry }] of Object.entries({ controller: metrics, gateway })) {
+  for (const [instance, { registry }] of Object.entries({ controller: metrics, gateway, runtime })) {
     let rises = false;
     for (const line of (await registry.metrics()).split("\n")) {
       if (line.startsWith("# TYPE")) rises = !line.endsWith(" gauge");
@@ -106,6 +118,18 @@ const dayOf = async (...events: ((installation: Installation) => void)[]) => {
     values: rises ? `0+${value - (before.get(series)?.[0] ?? 0)}x1500` : `${value}x1500`,
   }));
 };
+
+type InputSeries = Awaited<ReturnType<typeof dayOf>>;
+
+const east = { cluster: "east", namespace: "fenceline-system" };
+const west = { ...east, cluster: "west" };
+
+/** The series as a shared Prometheus stores them for one installation. */
+const from = ({ cluster, namespace }: typeof east, input: InputSeries): InputSeries =>
+  input.map(({ series, values }) => ({
+    series: series.replace("{", `{cluster="${cluster}",namespace="${namespace}",`),
+    values,
+  }));
 
 interface Rule {
   alert: AlertName;
@@ -152,14 +176,17 @@ test("a default installation is silent, in its first hour and after a day", asyn
   ).toBe("");
 });
 
-test.each(Object.entries(faults))("%s fires, and no other alert does", async (name, [fault, labels = {}]) => {
-  expect(
-    await complaints({
-      input_series: await dayOf(calmMinute, fault),
-      alert_rule_test: await only("90m", { [name]: labels }),
-    }),
-  ).toBe("");
-});
+test.each(Object.entries(faults))(
+  "%s fires alone, and only for the affected installation",
+  async (name, [fault, labels = {}]) => {
+    expect(
+      await complaints({
+        input_series: [...from(east, await dayOf(calmMinute, fault)), ...from(west, await dayOf(calmMinute))],
+        alert_rule_test: await only("90m", { [name]: { ...east, ...labels } }),
+      }),
+    ).toBe("");
+  },
+);
 
 test("FencelineNobodyGranted fires also where nobody is refused: a free resource is not granted", async () => {
   expect(
@@ -179,6 +206,17 @@ test("FencelineMetricsMissing fires where there are none", async () => {
   ).toBe("");
 });
 
+test("FencelineMetricsMissing names a silent installation while another one reports", async () => {
+  const day = await dayOf(calmMinute);
+  const tenMinutes = day.map(({ series, values }) => ({ series, values: values.replace(/x\d+$/, "x10") }));
+  expect(
+    await complaints({
+      input_series: [...from(east, tenMinutes), ...from(west, day)],
+      alert_rule_test: await only("30m", { FencelineMetricsMissing: east }),
+    }),
+  ).toBe("");
+});
+
 test("refusals that come all day are the usual", async () => {
   const [refusals] = faults.FencelineRefusalsRise;
   expect(
@@ -189,7 +227,7 @@ test("refusals that come all day are the usual", async () => {
   ).toBe("");
 });
 
-test("each query of the dashboard gets an answer", async () => {
+test("each dashboard query returns data for the selected installation only", async () => {
   const lost = ({ metrics }: Installation) => metrics.leaseLostTotal.inc({ reason: "deadline" });
   const { panels } = JSON.parse(await readFile(path.join(chart, "dashboard.json"), "utf8"));
   const queries: string[] = panels.flatMap(({ targets }: { targets: { expr: string }[] }) =>
@@ -198,13 +236,18 @@ test("each query of the dashboard gets an answer", async () => {
   expect(queries.length).toBeGreaterThanOrEqual(panels.length);
   expect(
     await complaints({
-      input_series: await dayOf(calmMinute, lost, ...Object.values(faults).map(([fault]) => fault)),
+      input_series: from(
+        east,
+        await dayOf(calmMinute, lost, ...Object.values(faults).map(([fault]) => fault)),
+      ),
       // A quantile of nothing is a sample, too: NaN, which equals nothing.
-      promql_expr_test: queries.map((query) => ({
-        expr: `count((${query}) >= 0) > bool 0`,
-        eval_time: "1h",
-        exp_samples: [{ labels: "{}", value: 1 }],
-      })),
+      promql_expr_test: [east, west, { ...east, namespace: "other" }].flatMap((selected) =>
+        queries.map((query) => ({
+          expr: `count((${query.replaceAll("$cluster", selected.cluster).replaceAll("$namespace", selected.namespace)}) >= 0) > bool 0`,
+          eval_time: "1h",
+          exp_samples: selected === east ? [{ labels: "{}", value: 1 }] : [],
+        })),
+      ),
     }),
   ).toBe("");
 });

@@ -12,6 +12,7 @@ import { runbook } from "../../src/cli/commands/runbook.ts";
 import { alertList, alertRules } from "../../src/manifests/alerts.ts";
 import { dashboard } from "../../src/manifests/dashboard.ts";
 import { makeGatewayMetrics, makeMetrics } from "../../src/runtime/metrics.ts";
+import { makeProcessMetrics } from "../../src/runtime/process-metrics.ts";
 
 const root = path.join(import.meta.dirname, "../..");
 const docs = path.join(root, "docs");
@@ -69,7 +70,11 @@ test("docs/operations/monitoring.md explains each metric, and no other", () => {
 });
 
 test("alerts and dashboard ask for metrics that are there, also without those of each resource", () => {
-  const registries = [makeMetrics({ perResource: false }).registry, makeGatewayMetrics().registry];
+  const registries = [
+    makeMetrics({ perResource: false }).registry,
+    makeGatewayMetrics().registry,
+    makeProcessMetrics("1.0.0"),
+  ];
   const names = new Set<string>(
     registries.flatMap((registry) => registry.getMetricsAsArray().map(({ name }) => name)),
   );

@@ -203,7 +203,10 @@ it("the webhook's certificate counts where it is valid, and signed by whom the A
     ).map(({ message, hint }) => `${message} > ${hint}`);
   expect(judge(other.cert + authority.cert, serving.cert)).toEqual([]);
   const sound = trusting(authority.cert);
-  const ignoring = { ...sound, webhooks: sound.webhooks.map((each) => ({ ...each, failurePolicy: "Ignore" })) };
+  const ignoring = {
+    ...sound,
+    webhooks: sound.webhooks.map((each) => ({ ...each, failurePolicy: "Ignore" })),
+  };
   expect(judgeWebhook(ignoring, { chain: serving.cert, authorities: "" }, now, installation)).toEqual([]);
   for (const change of [
     { webhooks: [] },

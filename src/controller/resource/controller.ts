@@ -105,6 +105,7 @@ export const makeController = (deps: ControllerDeps): Controller => {
         clock,
         random,
         log,
+        metrics,
         duration: metrics.reconcileDuration,
       });
       queue = working;

@@ -73,7 +73,7 @@ export const releaseForEndedPods = async (deps: PodEndsDeps, signal: AbortSignal
     for (const resource of resourcesOf(pod)) if (resource !== "") await giveBack(deps, pod, resource, signal);
     return {};
   };
-  const queue = makeQueue({ name: "pods", reconcile, concurrency, clock, random, log });
+  const queue = makeQueue({ ...deps, name: "pods", reconcile, concurrency });
   const pods = watchIn(namespaces, (namespace) =>
     makeReflector<PodObject>({
       transport,

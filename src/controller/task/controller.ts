@@ -19,7 +19,7 @@ export interface TaskControllerDeps extends TaskDeps {
   /** Left out: all. */
   namespaces: readonly string[] | undefined;
   random: Random;
-  metrics: Pick<Metrics, "tasks">;
+  metrics: Pick<Metrics, "queues" | "tasks">;
 }
 
 /** Reconciles at a time: each waits for the API server most of the time. */
@@ -69,7 +69,7 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
       signal,
     );
   };
-  const queue = makeQueue({ name: "fencedtasks", reconcile, concurrency, clock, random, log });
+  const queue = makeQueue({ name: "fencedtasks", reconcile, concurrency, clock, random, log, metrics });
   const add = (key: string): void => {
     if (isSynced) queue.add(key);
   };
