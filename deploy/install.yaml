@@ -5,9 +5,10 @@ metadata:
   name: fenceline-system
   labels:
     app.kubernetes.io/name: fenceline
+    fenceline.dev/keep: "true"
     pod-security.kubernetes.io/enforce: restricted
 ---
-# Source: fenceline/templates/optional.yaml
+# Source: fenceline/templates/pod-disruption-budget.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -26,7 +27,7 @@ spec:
       app.kubernetes.io/name: fenceline
       app.kubernetes.io/instance: fenceline
 ---
-# Source: fenceline/templates/rbac-controller.yaml
+# Source: fenceline/templates/rbac/controller-service-account.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -64,7 +65,7 @@ data:
       memory: "96Mi"
       logLevel: info
 ---
-# Source: fenceline/templates/crds.yaml
+# Source: fenceline/templates/crds/fencedresources.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -72,6 +73,7 @@ metadata:
   name: fencedresources.fenceline.dev
   labels:
     app.kubernetes.io/name: fenceline
+    fenceline.dev/keep: "true"
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -241,7 +243,7 @@ spec:
                   properties:
                     type:
                       default: None
-                      description: "Where tokens are compared: None (default, nowhere: the guarantee is Advisory), PostgreSQL or Gateway."
+                      description: "System that enforces fencing tokens: PostgreSQL, Gateway or None (default; the guarantee is then Advisory)."
                       type: string
                       enum:
                         - None
@@ -677,13 +679,15 @@ spec:
                     description: One statement about the resource.
               description: What was seen. Written by Fenceline alone; it decides nothing.
 ---
-# Source: fenceline/templates/crds.yaml
+# Source: fenceline/templates/crds/fencedsequences.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   name: fencedsequences.fenceline.dev
   labels:
     app.kubernetes.io/name: fenceline
+    fenceline.dev/keep: "true"
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -800,13 +804,15 @@ spec:
             - rule: "!has(oldSelf.status) || has(self.status)"
               message: "status.ceiling may not vanish: tokens up to it may have been handed out"
 ---
-# Source: fenceline/templates/crds.yaml
+# Source: fenceline/templates/crds/fencedtasks.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   name: fencedtasks.fenceline.dev
   labels:
     app.kubernetes.io/name: fenceline
+    fenceline.dev/keep: "true"
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -1179,7 +1185,20 @@ spec:
             - rule: size(self.metadata.name) <= 52
               message: "metadata.name: give at most 52 characters, for the names of its Jobs are longer"
 ---
-# Source: fenceline/templates/rbac-controller.yaml
+# Source: fenceline/templates/rbac/admin-cluster-role.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-admin
+  labels:
+    app.kubernetes.io/name: fenceline
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [fenceline.dev]
+    resources: [fencedresources]
+    verbs: [force, reconcile]
+---
+# Source: fenceline/templates/rbac/controller-cluster-role.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -1194,13 +1213,17 @@ rules:
   - apiGroups: [fenceline.dev]
     resources: [fencedsequences/status]
     verbs: [update]
-  # Who calls, and what he may.
+  # Authenticates and authorizes callers.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]
     verbs: [create]
+  # Operators prove their identity by creating one.
+  - apiGroups: [certificates.k8s.io]
+    resources: [certificatesigningrequests]
+    verbs: [get]
   # The uid of kube-system is the identity of the cluster, which marks the issuer of tokens.
   - apiGroups: [""]
     resources: [namespaces]
@@ -1212,7 +1235,45 @@ rules:
     resourceNames: [inject.fenceline.dev]
     verbs: [get, update]
 ---
-# Source: fenceline/templates/rbac-controller.yaml
+# Source: fenceline/templates/rbac/edit-cluster-role.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-edit
+  labels:
+    app.kubernetes.io/name: fenceline
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [fenceline.dev]
+    resources: [fencedresources]
+    verbs: [create, update, patch, delete, deletecollection, acquire]
+  - apiGroups: [fenceline.dev]
+    resources: [fencedtasks]
+    verbs: [create, update, patch, delete, deletecollection]
+---
+# Source: fenceline/templates/rbac/operator-cluster-role.yaml
+# Lets a user prove their identity to Fenceline and find the installation. It grants nothing on resources or tasks.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-operator
+  labels:
+    app.kubernetes.io/name: fenceline
+rules:
+  - apiGroups: [certificates.k8s.io]
+    resources: [certificatesigningrequests]
+    verbs: [create]
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [inject.fenceline.dev]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [fenceline-ca]
+    verbs: [get]
+---
+# Source: fenceline/templates/rbac/resources-cluster-role.yaml
 # Of the namespaces that are served: all, unless the chart's `watchNamespaces` names some.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -1251,7 +1312,7 @@ rules:
     resources: [configmaps]
     verbs: [create]
 ---
-# Source: fenceline/templates/rbac-people.yaml
+# Source: fenceline/templates/rbac/view-cluster-role.yaml
 # What people get through the usual roles: `view` sees, `edit` changes and acquires, `admin` also takes away.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -1267,37 +1328,7 @@ rules:
     resources: [fencedresources, fencedtasks]
     verbs: [get, list, watch]
 ---
-# Source: fenceline/templates/rbac-people.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: fenceline-edit
-  labels:
-    app.kubernetes.io/name: fenceline
-    rbac.authorization.k8s.io/aggregate-to-edit: "true"
-    rbac.authorization.k8s.io/aggregate-to-admin: "true"
-rules:
-  - apiGroups: [fenceline.dev]
-    resources: [fencedresources]
-    verbs: [create, update, patch, delete, deletecollection, acquire]
-  - apiGroups: [fenceline.dev]
-    resources: [fencedtasks]
-    verbs: [create, update, patch, delete, deletecollection]
----
-# Source: fenceline/templates/rbac-people.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: fenceline-admin
-  labels:
-    app.kubernetes.io/name: fenceline
-    rbac.authorization.k8s.io/aggregate-to-admin: "true"
-rules:
-  - apiGroups: [fenceline.dev]
-    resources: [fencedresources]
-    verbs: [force, reconcile]
----
-# Source: fenceline/templates/rbac-people.yaml
+# Source: fenceline/templates/rbac/worker-cluster-role.yaml
 # For service accounts: to hold every resource of the namespace it is bound in. A Role of your own may name single ones.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -1310,7 +1341,7 @@ rules:
     resources: [fencedresources]
     verbs: [get, acquire]
 ---
-# Source: fenceline/templates/rbac-controller.yaml
+# Source: fenceline/templates/rbac/controller-cluster-role-binding.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -1326,7 +1357,7 @@ subjects:
     name: fenceline-controller
     namespace: fenceline-system
 ---
-# Source: fenceline/templates/rbac-controller.yaml
+# Source: fenceline/templates/rbac/resources-cluster-role-binding.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -1342,7 +1373,7 @@ subjects:
     name: fenceline-controller
     namespace: fenceline-system
 ---
-# Source: fenceline/templates/rbac-controller.yaml
+# Source: fenceline/templates/rbac/controller-role.yaml
 # The serving certificate and our own authority, where they are kept in a Secret of this name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -1369,7 +1400,24 @@ rules:
     resources: [leases]
     verbs: [create]
 ---
-# Source: fenceline/templates/rbac-controller.yaml
+# Source: fenceline/templates/rbac/operator-role.yaml
+# Lets a user reach the coordinator and the gateway through the API server.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: fenceline-operator
+  namespace: fenceline-system
+  labels:
+    app.kubernetes.io/name: fenceline
+rules:
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [pods/portforward]
+    verbs: [get, create]
+---
+# Source: fenceline/templates/rbac/controller-role-binding.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -1536,13 +1584,37 @@ webhooks:
             - kube-system
             - "fenceline-system"
 ---
-# Source: fenceline/templates/rbac-controller.yaml
-# Generated from deploy/rbac by `npm run generate`: change it there.
+# Source: fenceline/templates/policies/definition.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: definition.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Deleting the kind FencedSequence deletes every sequence and asks nobody, so it takes a confirmation too.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - apiextensions.k8s.io
+        apiVersions:
+          - v1
+        operations:
+          - DELETE
+        resources:
+          - customresourcedefinitions
+  matchConditions:
+    - name: sequences
+      expression: oldObject != null && oldObject.metadata.name == 'fencedsequences.fenceline.dev'
+  validations:
+    - expression: oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == oldObject.metadata.name
+      message: "tokens of every resource may go back without their sequences. If that is wanted: kubectl annotate crd fencedsequences.fenceline.dev fenceline.dev/confirm-delete=fencedsequences.fenceline.dev"
+      reason: Forbidden
 ---
-# Source: fenceline/templates/rbac-people.yaml
-# Generated from deploy/rbac by `npm run generate`: change it there.
----
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/leases.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1611,232 +1683,8 @@ spec:
       message: "fenceline.dev/token may not fall: tokens never go back"
       reason: Invalid
 ---
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: own-leases.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-  annotations:
-    kubernetes.io/description: Fenceline's own accounts write no Lease but those of fenced resources and the one by which a leader is elected.
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups:
-          - coordination.k8s.io
-        apiVersions:
-          - v1
-        operations:
-          - CREATE
-          - UPDATE
-        resources:
-          - leases
-  matchConditions:
-    - name: ours
-      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
-  validations:
-    - expression: object.metadata.?labels[?'fenceline.dev/resource'].hasValue() || object.metadata.namespace == 'fenceline-system' && object.metadata.name == 'controller.fenceline.dev'
-      message: Fenceline writes only Leases with the label fenceline.dev/resource, and controller.fenceline.dev in fenceline-system
-      reason: Forbidden
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: status.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-  annotations:
-    kubernetes.io/description: What was seen is written by Fenceline alone.
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups:
-          - fenceline.dev
-        apiVersions:
-          - v1alpha1
-        operations:
-          - UPDATE
-        resources:
-          - fencedresources/status
-          - fencedsequences/status
-          - fencedtasks/status
-  variables:
-    - name: ours
-      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
-  validations:
-    - expression: variables.ours
-      message: "status is written by Fenceline alone: change spec instead"
-      reason: Forbidden
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: sequence-copies.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-  annotations:
-    kubernetes.io/description: What was written for another sequence, as in a backup put back, is not passed off as this one's own.
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups:
-          - fenceline.dev
-        apiVersions:
-          - v1alpha1
-        operations:
-          - UPDATE
-        resources:
-          - fencedsequences/status
-  validations:
-    - expression: "!has(object.status) || object.status.uid == string(object.metadata.uid)"
-      message: status.uid must be the object's own metadata.uid
-      reason: Invalid
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: sequences.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-  annotations:
-    kubernetes.io/description: Sequences are made by Fenceline alone. Deleting one lets tokens go back, so it takes a confirmation, from ourselves too.
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups:
-          - fenceline.dev
-        apiVersions:
-          - v1alpha1
-        operations:
-          - CREATE
-          - DELETE
-        resources:
-          - fencedsequences
-  variables:
-    - name: ours
-      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
-    - name: resource
-      expression: "oldObject == null ? '' : string(oldObject.spec.resource)"
-  validations:
-    - expression: oldObject != null || variables.ours
-      message: "sequences are made by Fenceline alone: make a FencedResource instead"
-      reason: Forbidden
-    - expression: oldObject == null || authorizer.group('fenceline.dev').resource('fencedresources').namespace(variables.resource.split('/')[0]).name(variables.resource.split('/')[1]).check('force').allowed()
-      messageExpression: "request.userInfo.username + ' may not delete the sequence of ' + variables.resource + ': it needs the verb force on this FencedResource'"
-      message: deleting a sequence needs the verb force on its FencedResource
-      reason: Forbidden
-    - expression: oldObject == null || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == variables.resource
-      messageExpression: "'tokens of ' + variables.resource + ' may go back without this sequence. If that is wanted: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' fenceline.dev/confirm-delete=' + variables.resource"
-      message: "tokens may go back without this sequence: set the annotation fenceline.dev/confirm-delete to spec.resource first"
-      reason: Forbidden
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: definition.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-  annotations:
-    kubernetes.io/description: Deleting the kind FencedSequence deletes every sequence and asks nobody, so it takes a confirmation too.
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups:
-          - apiextensions.k8s.io
-        apiVersions:
-          - v1
-        operations:
-          - DELETE
-        resources:
-          - customresourcedefinitions
-  matchConditions:
-    - name: sequences
-      expression: oldObject != null && oldObject.metadata.name == 'fencedsequences.fenceline.dev'
-  validations:
-    - expression: oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == oldObject.metadata.name
-      message: "tokens of every resource may go back without their sequences. If that is wanted: kubectl annotate crd fencedsequences.fenceline.dev fenceline.dev/confirm-delete=fencedsequences.fenceline.dev"
-      reason: Forbidden
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: resources.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-  annotations:
-    kubernetes.io/description: "A FencedResource lends nobody more than he has: whoever names a Secret must be allowed to read it, and a large jump of the floor takes the verb force."
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups:
-          - fenceline.dev
-        apiVersions:
-          - v1alpha1
-        operations:
-          - CREATE
-          - UPDATE
-        resources:
-          - fencedresources
-  variables:
-    - name: changed
-      expression: has(object.spec.boundary.postgresql) && (oldObject == null || !has(oldObject.spec.boundary.postgresql) || object.spec.boundary.postgresql != oldObject.spec.boundary.postgresql)
-    - name: oldFloor
-      expression: "oldObject == null ? 0 : int(oldObject.spec.tokens.floor)"
-  validations:
-    - expression: "!variables.changed || !has(object.spec.boundary.postgresql.secretRef) || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.secretRef.name).check('get').allowed()"
-      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.secretRef.name + ', so it may not be named in spec.boundary.postgresql.secretRef: ask for the right to get it'"
-      message: whoever names a Secret in spec.boundary.postgresql.secretRef must be allowed to get it
-      reason: Forbidden
-    - expression: "!variables.changed || !has(object.spec.boundary.postgresql.adminSecretRef) || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.adminSecretRef.name).check('get').allowed()"
-      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.adminSecretRef.name + ', so it may not be named in spec.boundary.postgresql.adminSecretRef: ask for the right to get it'"
-      message: whoever names a Secret in spec.boundary.postgresql.adminSecretRef must be allowed to get it
-      reason: Forbidden
-    - expression: int(object.spec.tokens.floor) - variables.oldFloor <= 4294967296 || authorizer.group('fenceline.dev').resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()
-      messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'"
-      message: raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource
-      reason: Forbidden
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: tasks.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-  annotations:
-    kubernetes.io/description: "A FencedTask lends nobody more than he has: Fenceline makes its Jobs, so whoever says what they run must be allowed to create Jobs there."
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-      - apiGroups:
-          - fenceline.dev
-        apiVersions:
-          - v1alpha1
-        operations:
-          - CREATE
-          - UPDATE
-        resources:
-          - fencedtasks
-  validations:
-    - expression: "!has(object.spec.jobTemplate) || oldObject != null && has(oldObject.spec.jobTemplate) && object.spec.jobTemplate == oldObject.spec.jobTemplate || authorizer.group('batch').resource('jobs').namespace(object.metadata.namespace).check('create').allowed()"
-      messageExpression: "request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', so he may not say in spec.jobTemplate what they run: ask for the right to create them'"
-      message: whoever sets spec.jobTemplate must be allowed to create Jobs in its namespace
-      reason: Forbidden
----
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/own-jobs.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -1866,7 +1714,39 @@ spec:
       message: Fenceline makes Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
       reason: Forbidden
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/own-leases.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: own-leases.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Fenceline's own accounts write no Lease but those of fenced resources and the one by which a leader is elected.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - coordination.k8s.io
+        apiVersions:
+          - v1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - leases
+  matchConditions:
+    - name: ours
+      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
+  validations:
+    - expression: object.metadata.?labels[?'fenceline.dev/resource'].hasValue() || object.metadata.namespace == 'fenceline-system' && object.metadata.name == 'controller.fenceline.dev'
+      message: Fenceline writes only Leases with the label fenceline.dev/resource, and controller.fenceline.dev in fenceline-system
+      reason: Forbidden
+---
+# Source: fenceline/templates/policies/pods.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -1920,89 +1800,177 @@ spec:
       message: "the annotations fenceline.dev/… of a pod stay as they are: its agent has read them. Make a new pod"
       reason: Invalid
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/resources.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: warn-jobs.fenceline.dev
+  name: resources.fenceline.dev
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Warns whoever applies jobs of which the pods ask for Fenceline and would not do what is hoped for.
+    kubernetes.io/description: "A FencedResource lends nobody more than he has: whoever names a Secret must be allowed to read it, and a large jump of the floor takes the verb force."
 spec:
-  failurePolicy: Ignore
+  failurePolicy: Fail
   matchConstraints:
     resourceRules:
       - apiGroups:
-          - batch
+          - fenceline.dev
         apiVersions:
-          - v1
+          - v1alpha1
         operations:
           - CREATE
           - UPDATE
         resources:
-          - jobs
-  matchConditions:
-    - name: asks
-      expression: "object.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.template.?metadata.?labels, object.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/'))) ? '-' : 'false') != 'false'"
-    - name: person
-      expression: "!request.userInfo.username.startsWith('system:serviceaccount:kube-system:')"
+          - fencedresources
   variables:
-    - name: template
-      expression: object.spec.template
-    - name: inject
-      expression: "object.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.template.?metadata.?labels, object.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/'))) ? '-' : 'false')"
-    - name: resources
-      expression: variables.template.?metadata.?annotations[?'fenceline.dev/resources'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
-    - name: wait
-      expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block')
-    - name: task
-      expression: variables.template.?metadata.?labels[?'fenceline.dev/task'].orValue('')
-    - name: covered
-      expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
+    - name: oldFloor
+      expression: "oldObject == null ? 0 : int(oldObject.spec.tokens.floor)"
   validations:
-    - expression: variables.inject != '-'
-      message: 'its pods run without a token: what is said of fenceline.dev counts only with the label fenceline.dev/inject: "true" on the pod template'
-    - expression: variables.inject in ['true', '-']
-      message: 'its pods will be refused: the label fenceline.dev/inject of the pod template must be "true" or "false"'
-    - expression: size(variables.resources) > 0
-      message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
-    - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
-      message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
-    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
-      message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
-      message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
-      message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
-      message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
-      message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
-    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name))"
-      message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
-    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command)) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.?restartPolicy.orValue('') == 'Always')
-      message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
-    - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
-      message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
-    - expression: object.metadata.?labels[?'fenceline.dev/task'].orValue('') in ['', variables.task]
-      message: "its pods are no attempts at the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m').matches('^(?:(\\d{1,4})m|(\\d(?:\\.\\d{1,3})?))$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('10m')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('1000m')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-cpu of the pod template is not understood: give 10m to 1000m"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
-    - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network the ports of two agents would meet. Remove hostNetwork"
-    - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
-      message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || size(variables.covered) > 0 && !(c.name in variables.covered))
-      message: "a container with a livenessProbe of its own keeps it and is not stopped when its right is lost: let it watch its state, or remove the probe"
-    - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
-      message: "a replacement would start, and wait, while the old pod is still ending: set podReplacementPolicy to Failed"
-    - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'
-      message: "a container that is restarted in place waits for no right: set restartPolicy to Never, so that each attempt is a pod of its own"
+    - expression: "!object.?spec.?boundary.?postgresql.?secretRef.hasValue() || oldObject != null && has(oldObject.spec.boundary.postgresql) && object.spec.boundary.postgresql == oldObject.spec.boundary.postgresql || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.secretRef.name).check('get').allowed()"
+      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.secretRef.name + ', which spec.boundary.postgresql.secretRef references: request get permission on that Secret'"
+      message: referencing a Secret in spec.boundary.postgresql.secretRef requires get permission on that Secret
+      reason: Forbidden
+    - expression: "!object.?spec.?boundary.?postgresql.?adminSecretRef.hasValue() || oldObject != null && has(oldObject.spec.boundary.postgresql) && object.spec.boundary.postgresql == oldObject.spec.boundary.postgresql || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.postgresql.adminSecretRef.name).check('get').allowed()"
+      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.adminSecretRef.name + ', which spec.boundary.postgresql.adminSecretRef references: request get permission on that Secret'"
+      message: referencing a Secret in spec.boundary.postgresql.adminSecretRef requires get permission on that Secret
+      reason: Forbidden
+    - expression: int(object.spec.tokens.floor) - variables.oldFloor <= 4294967296 || authorizer.group('fenceline.dev').resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()
+      messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'"
+      message: raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource
+      reason: Forbidden
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/sequence-copies.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: sequence-copies.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: What was written for another sequence, as in a backup put back, is not passed off as this one's own.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - UPDATE
+        resources:
+          - fencedsequences/status
+  validations:
+    - expression: "!has(object.status) || object.status.uid == string(object.metadata.uid)"
+      message: status.uid must be the object's own metadata.uid
+      reason: Invalid
+---
+# Source: fenceline/templates/policies/sequences.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: sequences.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Sequences are made by Fenceline alone. Deleting one lets tokens go back, so it takes a confirmation, from ourselves too.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - CREATE
+          - DELETE
+        resources:
+          - fencedsequences
+  variables:
+    - name: ours
+      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
+    - name: resource
+      expression: "oldObject == null ? '' : string(oldObject.spec.resource)"
+  validations:
+    - expression: oldObject != null || variables.ours
+      message: "sequences are made by Fenceline alone: make a FencedResource instead"
+      reason: Forbidden
+    - expression: oldObject == null || authorizer.group('fenceline.dev').resource('fencedresources').namespace(variables.resource.split('/')[0]).name(variables.resource.split('/')[1]).check('force').allowed()
+      messageExpression: "request.userInfo.username + ' may not delete the sequence of ' + variables.resource + ': it needs the verb force on this FencedResource'"
+      message: deleting a sequence needs the verb force on its FencedResource
+      reason: Forbidden
+    - expression: oldObject == null || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == variables.resource
+      messageExpression: "'tokens of ' + variables.resource + ' may go back without this sequence. If that is wanted: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' fenceline.dev/confirm-delete=' + variables.resource"
+      message: "tokens may go back without this sequence: set the annotation fenceline.dev/confirm-delete to spec.resource first"
+      reason: Forbidden
+---
+# Source: fenceline/templates/policies/status.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: status.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: What was seen is written by Fenceline alone.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - UPDATE
+        resources:
+          - fencedresources/status
+          - fencedsequences/status
+          - fencedtasks/status
+  variables:
+    - name: ours
+      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
+  validations:
+    - expression: variables.ours
+      message: "status is written by Fenceline alone: change spec instead"
+      reason: Forbidden
+---
+# Source: fenceline/templates/policies/tasks.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: tasks.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: "A FencedTask lends nobody more than he has: Fenceline makes its Jobs, so whoever says what they run must be allowed to create Jobs there."
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - fencedtasks
+  validations:
+    - expression: "!has(object.spec.jobTemplate) || oldObject != null && has(oldObject.spec.jobTemplate) && object.spec.jobTemplate == oldObject.spec.jobTemplate || authorizer.group('batch').resource('jobs').namespace(object.metadata.namespace).check('create').allowed()"
+      messageExpression: "request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', so he may not say in spec.jobTemplate what they run: ask for the right to create them'"
+      message: whoever sets spec.jobTemplate must be allowed to create Jobs in its namespace
+      reason: Forbidden
+---
+# Source: fenceline/templates/policies/warn-cronjobs.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -2084,7 +2052,8 @@ spec:
     - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'
       message: "a container that is restarted in place waits for no right: set restartPolicy to Never, so that each attempt is a pod of its own"
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/warn-deployments.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -2166,7 +2135,91 @@ spec:
     - expression: variables.wait == 'Start' || !has(object.spec.strategy) || object.spec.strategy.?type.orValue('') == 'Recreate' || has(object.spec.strategy.rollingUpdate) && has(object.spec.strategy.rollingUpdate.maxSurge) && string(object.spec.strategy.rollingUpdate.maxSurge) in ['0', '0%']
       message: "its rollout will not end: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or fenceline.dev/wait to Start"
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/warn-jobs.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: warn-jobs.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Warns whoever applies jobs of which the pods ask for Fenceline and would not do what is hoped for.
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - batch
+        apiVersions:
+          - v1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - jobs
+  matchConditions:
+    - name: asks
+      expression: "object.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.template.?metadata.?labels, object.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/'))) ? '-' : 'false') != 'false'"
+    - name: person
+      expression: "!request.userInfo.username.startsWith('system:serviceaccount:kube-system:')"
+  variables:
+    - name: template
+      expression: object.spec.template
+    - name: inject
+      expression: "object.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.template.?metadata.?labels, object.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/'))) ? '-' : 'false')"
+    - name: resources
+      expression: variables.template.?metadata.?annotations[?'fenceline.dev/resources'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
+    - name: wait
+      expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block')
+    - name: task
+      expression: variables.template.?metadata.?labels[?'fenceline.dev/task'].orValue('')
+    - name: covered
+      expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
+  validations:
+    - expression: variables.inject != '-'
+      message: 'its pods run without a token: what is said of fenceline.dev counts only with the label fenceline.dev/inject: "true" on the pod template'
+    - expression: variables.inject in ['true', '-']
+      message: 'its pods will be refused: the label fenceline.dev/inject of the pod template must be "true" or "false"'
+    - expression: size(variables.resources) > 0
+      message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
+    - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
+      message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
+    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
+      message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
+      message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
+      message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
+      message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
+      message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
+    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name))"
+      message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
+    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command)) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.?restartPolicy.orValue('') == 'Always')
+      message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
+    - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
+      message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
+    - expression: object.metadata.?labels[?'fenceline.dev/task'].orValue('') in ['', variables.task]
+      message: "its pods are no attempts at the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m').matches('^(?:(\\d{1,4})m|(\\d(?:\\.\\d{1,3})?))$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('10m')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('1000m')) <= 0
+      message: "its pods will be refused: fenceline.dev/agent-cpu of the pod template is not understood: give 10m to 1000m"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
+      message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
+    - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
+      message: "its pods will be refused: on the host's network the ports of two agents would meet. Remove hostNetwork"
+    - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
+      message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || size(variables.covered) > 0 && !(c.name in variables.covered))
+      message: "a container with a livenessProbe of its own keeps it and is not stopped when its right is lost: let it watch its state, or remove the probe"
+    - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
+      message: "a replacement would start, and wait, while the old pod is still ending: set podReplacementPolicy to Failed"
+    - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'
+      message: "a container that is restarted in place waits for no right: set restartPolicy to Never, so that each attempt is a pod of its own"
+---
+# Source: fenceline/templates/policies/warn-statefulsets.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -2246,67 +2299,7 @@ spec:
     - expression: variables.wait == 'Start' || object.spec.?replicas.orValue(1) <= 1
       message: "only one replica can hold the resource and the others wait without ever being ready: set replicas to 1, or fenceline.dev/wait to Start for hot standbys"
 ---
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: leases.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-spec:
-  policyName: leases.fenceline.dev
-  validationActions:
-    - Deny
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: own-leases.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-spec:
-  policyName: own-leases.fenceline.dev
-  validationActions:
-    - Deny
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: status.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-spec:
-  policyName: status.fenceline.dev
-  validationActions:
-    - Deny
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: sequence-copies.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-spec:
-  policyName: sequence-copies.fenceline.dev
-  validationActions:
-    - Deny
----
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: sequences.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-spec:
-  policyName: sequences.fenceline.dev
-  validationActions:
-    - Deny
----
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/definition.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -2318,31 +2311,19 @@ spec:
   validationActions:
     - Deny
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/leases.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: resources.fenceline.dev
+  name: leases.fenceline.dev
   labels:
     app.kubernetes.io/name: fenceline
 spec:
-  policyName: resources.fenceline.dev
+  policyName: leases.fenceline.dev
   validationActions:
     - Deny
 ---
-# Source: fenceline/templates/policies.yaml
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: tasks.fenceline.dev
-  labels:
-    app.kubernetes.io/name: fenceline
-spec:
-  policyName: tasks.fenceline.dev
-  validationActions:
-    - Deny
----
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/own-jobs.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -2354,7 +2335,19 @@ spec:
   validationActions:
     - Deny
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/own-leases.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: own-leases.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: own-leases.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/pods.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -2366,19 +2359,67 @@ spec:
   validationActions:
     - Deny
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/resources.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: warn-jobs.fenceline.dev
+  name: resources.fenceline.dev
   labels:
     app.kubernetes.io/name: fenceline
 spec:
-  policyName: warn-jobs.fenceline.dev
+  policyName: resources.fenceline.dev
   validationActions:
-    - Warn
+    - Deny
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/sequence-copies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: sequence-copies.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: sequence-copies.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/sequences.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: sequences.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: sequences.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/status.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: status.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: status.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/tasks.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: tasks.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: tasks.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/warn-cronjobs.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -2390,7 +2431,7 @@ spec:
   validationActions:
     - Warn
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/warn-deployments.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -2402,7 +2443,19 @@ spec:
   validationActions:
     - Warn
 ---
-# Source: fenceline/templates/policies.yaml
+# Source: fenceline/templates/policies/warn-jobs.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: warn-jobs.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: warn-jobs.fenceline.dev
+  validationActions:
+    - Warn
+---
+# Source: fenceline/templates/policies/warn-statefulsets.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:

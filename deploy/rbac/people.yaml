@@ -52,3 +52,39 @@ rules:
   - apiGroups: [fenceline.dev]
     resources: [fencedresources]
     verbs: [get, acquire]
+---
+# Lets a user prove their identity to Fenceline and find the installation. It grants nothing on resources or tasks.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-operator
+  labels:
+    app.kubernetes.io/name: fenceline
+rules:
+  - apiGroups: [certificates.k8s.io]
+    resources: [certificatesigningrequests]
+    verbs: [create]
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations]
+    resourceNames: [inject.fenceline.dev]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [fenceline-ca]
+    verbs: [get]
+---
+# Lets a user reach the coordinator and the gateway through the API server.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: fenceline-operator
+  namespace: fenceline-system
+  labels:
+    app.kubernetes.io/name: fenceline
+rules:
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [pods/portforward]
+    verbs: [get, create]

@@ -43,7 +43,14 @@ export type ConfigMapObject = z.infer<typeof configMapSchema>;
 export const webhookConfigurationSchema = z.looseObject({
   metadata: z.looseObject(objectMetaSchema.shape),
   webhooks: z
-    .array(z.looseObject({ clientConfig: z.looseObject({ caBundle: z.string().optional() }) }))
+    .array(
+      z.looseObject({
+        clientConfig: z.looseObject({
+          caBundle: z.string().optional(),
+          service: z.looseObject({ namespace: z.string() }).optional(),
+        }),
+      }),
+    )
     .optional(),
 });
 export type WebhookConfiguration = z.infer<typeof webhookConfigurationSchema>;

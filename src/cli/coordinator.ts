@@ -10,11 +10,11 @@ import { KubeError } from "../kube/errors.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { bearerPattern, type HttpClient, makeHttpClient, NoAnswer } from "../runtime/http/client.ts";
-import type { ClusterFlags } from "./cluster.ts";
+import type { ClusterConnection, ClusterFlags } from "./cluster.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
 import { findDev } from "../runtime/dev-server.ts";
-import { notDev, useDev } from "./local.ts";
+import { useDev } from "./local.ts";
 import { messageOf } from "../core/message.ts";
 
 export interface CoordinatorFlags extends ClusterFlags {
@@ -121,8 +121,22 @@ const bearerOf = async (
     });
 };
 
+/** One token lasts for the whole command. */
+const userBearer = async (
+  { client, local }: ClusterConnection,
+  { random }: Pick<CliDeps, "random">,
+): Promise<() => Promise<string>> => {
+  if (local)
+    throw new CliError("usage", "--server needs an identity: set --kubeconfig, --context or --token-file");
+  const token = await (await import("./user-token.ts")).createUserToken(client, random);
+  return async () => token;
+};
+
 export interface ReachOptions {
-  /** About work that other commands show. Those look at the cluster that KUBECONFIG names: a `fenceline dev` beside it is not meant. */
+  /**
+   * Marks an operator's command. Like `get`, it prefers the cluster in KUBECONFIG to a local `fenceline dev`, and it acts
+   * as the kubeconfig's user unless a flag names another identity.
+   */
   decides?: boolean;
   /** The Service that is asked where `--server` names none. */
   service?: string;
@@ -132,13 +146,12 @@ export interface ReachOptions {
 export const reach = async (
   given: CoordinatorFlags,
   namespace: string,
-  deps: Pick<CliDeps, "env" | "clock" | "stderr">,
+  deps: Pick<CliDeps, "env" | "clock" | "random" | "stderr">,
   { decides = false, service = systemService }: ReachOptions = {},
 ): Promise<CoordinatorAccess> => {
   const { kubeconfig, context } = given;
   const others = [given.server, given.tokenFile, given.serviceAccount, kubeconfig, context];
   const cluster = decides ? deps.env["KUBECONFIG"] : undefined;
-  if (cluster && others.every((other) => !other)) notDev(deps, "KUBECONFIG");
   const flags = { ...given, ...useDev(deps, [...others, cluster], "--server") };
   const { server, caFile, tokenFile, serviceAccount } = flags;
   const { clock } = deps;
@@ -146,17 +159,16 @@ export const reach = async (
   const authorities = caFile === undefined ? undefined : readable("--ca-file", caFile);
   if (authorities?.includes("-----BEGIN CERTIFICATE-----") === false)
     throw new CliError("usage", `--ca-file ${caFile} holds no certificate in PEM form`);
-  const isAnybody = tokenFile === undefined && serviceAccount === undefined;
-  if (isAnybody && server === undefined && findDev(deps.env) === undefined)
+  const asUser = tokenFile === undefined && serviceAccount === undefined;
+  if (asUser && !decides && server === undefined && findDev(deps.env) === undefined)
     throw new CliError(
       "usage",
-      "no fenceline dev runs here: start it in another terminal. In a cluster --service-account or --token-file is required: it says who is asking",
+      "no fenceline dev runs here: start it in another terminal. In a cluster --service-account or --token-file is required: it identifies the holder",
     );
-  if (isAnybody || (tokenFile !== undefined && serviceAccount !== undefined))
-    throw new CliError(
-      "usage",
-      "--token-file or --service-account is required, one of them: it says who is asking",
-    );
+  if (asUser && !decides)
+    throw new CliError("usage", "--token-file or --service-account is required: it identifies the holder");
+  if (tokenFile !== undefined && serviceAccount !== undefined)
+    throw new CliError("usage", "--token-file and --service-account are both set: use one of them");
   const token = tokenFile === undefined ? undefined : readable("--token-file", tokenFile);
   if (token !== undefined && !bearerPattern.test(token.trim()))
     throw new CliError(
@@ -168,18 +180,22 @@ export const reach = async (
     throw new CliError("usage", `--service-account ${account} is no name: write namespace/name`);
   // Beside a worker there is no use for a Kubernetes client.
   const connection =
-    server === undefined || serviceAccount !== undefined
+    server === undefined || tokenFile === undefined
       ? (await import("./cluster.ts")).connect(flags, deps, ", or the coordinator by --server")
       : undefined;
   try {
     const way =
       server === undefined && connection !== undefined
-        ? await (await import("./forward.ts")).throughCluster(connection, service, namespace)
+        ? await (await import("./forward.ts")).throughCluster(connection, service, namespace, asUser)
         : { server: server ?? "" };
     const who =
-      serviceAccount === undefined || connection === undefined
+      tokenFile !== undefined || connection === undefined
         ? { bearerFile: tokenFile }
-        : { bearer: await bearerOf(connection.client, account, clock) };
+        : {
+            bearer: await (asUser
+              ? userBearer(connection, deps)
+              : bearerOf(connection.client, account, clock)),
+          };
     const http = makeHttpClient({ ...way, ...who, ...(caFile !== undefined && { caFile }), clock });
     return {
       http,

@@ -1,8 +1,8 @@
-/** The way to a Service of the installation for who names no address of it: through the API server, to a pod that is ready. */
-import { authorityKey, authorityMap } from "../api/injection.ts";
+/** Reaches a Service of the installation without `--server`: by port forwarding to one of its ready pods. */
+import { authorityKey, authorityMap, webhookName } from "../api/injection.ts";
 import { systemNamespace, systemService } from "../api/names.ts";
 import { KubeError } from "../kube/errors.ts";
-import { configMapKind } from "../kube/kinds.ts";
+import { configMapKind, webhookConfigurationKind } from "../kube/kinds.ts";
 import type { PodPort } from "../kube/port-forward.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { HttpClientOptions } from "../runtime/http/client.ts";
@@ -10,31 +10,46 @@ import type { ClusterConnection } from "./cluster.ts";
 import { endpointSliceKind, serviceKind } from "./doctor/cluster.ts";
 import { CliError } from "./errors.ts";
 
-/** Who may not look in every namespace finds an installation that is where it is by default. */
-const namespaceOf = async (client: KubeClient): Promise<string> => {
-  try {
-    const { items } = await client.list(serviceKind, { labelSelector: "app.kubernetes.io/name=fenceline" });
-    return (
-      items.find(({ metadata }) => metadata.name === systemService)?.metadata.namespace ?? systemNamespace
-    );
-  } catch (error) {
-    if (error instanceof KubeError && error.code === "forbidden") return systemNamespace;
-    throw error;
-  }
+const ignoreForbidden = (error: unknown): undefined => {
+  if (error instanceof KubeError && error.code === "forbidden") return undefined;
+  throw error;
 };
 
-/** `namespace`: that of the resource, where the authorities of the installation are published. */
+/**
+ * Finds the installation's namespace. The webhook configuration comes first because only cluster administrators can
+ * write it. Any tenant can create a Service with our name, so a user's own token is never sent on that evidence.
+ */
+const findInstallation = async (client: KubeClient, asUser: boolean): Promise<string> => {
+  const found = await client.get(webhookConfigurationKind, { name: webhookName }).catch(ignoreForbidden);
+  const service = found?.outcome === "found" ? found.object.webhooks?.[0]?.clientConfig.service : undefined;
+  if (service !== undefined) return service.namespace;
+  if (asUser) return systemNamespace;
+  const services = await client
+    .list(serviceKind, { labelSelector: "app.kubernetes.io/name=fenceline" })
+    .catch(ignoreForbidden);
+  return (
+    services?.items.find(({ metadata }) => metadata.name === systemService)?.metadata.namespace ??
+    systemNamespace
+  );
+};
+
+/**
+ * @param namespace The resource's namespace, where the installation publishes its CA bundle.
+ * @param asUser Whether requests will carry the identity of the kubeconfig's user.
+ * @throws CliError if no pod is ready or a permission is missing.
+ */
 export const throughCluster = async (
   { client, forward, local }: ClusterConnection,
   service: string,
   namespace: string,
+  asUser: boolean,
 ): Promise<Pick<HttpClientOptions, "server" | "ca" | "dial">> => {
   if (local)
     throw new CliError(
       "usage",
-      "at the fenceline dev of this machine nobody has to say who is asking: leave out --service-account and --token-file, or name another coordinator by --server",
+      "the local fenceline dev needs no credentials: omit --service-account and --token-file, or select another coordinator with --server",
     );
-  const home = await namespaceOf(client);
+  const home = await findInstallation(client, asUser);
   const find = async (): Promise<PodPort> => {
     const labelSelector = `kubernetes.io/service-name=${service}`;
     const { items } = await client.list(endpointSliceKind, { namespace: home, labelSelector });
@@ -54,7 +69,7 @@ export const throughCluster = async (
     if (!(error instanceof KubeError) || error.code !== "forbidden") throw error;
     throw new CliError(
       "failed",
-      `${error.message}; ask for that right, or name the address by --server, in a pod https://${service}.${home}.svc:8443`,
+      `${error.message}; ask an administrator for the fenceline-operator roles (docs/reference/cli.md), or set --server, in a pod https://${service}.${home}.svc:8443`,
     );
   });
   return {

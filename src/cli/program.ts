@@ -387,9 +387,12 @@ const coordinatorOptions = (
     .option("--ca-file <file>", "certificates to trust for it, PEM (default: those that this machine trusts)")
     .option(
       "--token-file <file>",
-      "who is asking: a bearer token with audience fenceline, read again when it changes",
+      "authenticate with a bearer token for the audience fenceline; reread when the file changes",
     )
-    .option("--service-account <[ns/]name>", "who is asking: a service account, by a token from the cluster");
+    .option(
+      "--service-account <[ns/]name>",
+      "authenticate as a ServiceAccount, with a token from the cluster",
+    );
 
 /** Without the dashes a flag of the command could be taken for one of ours. */
 const afterDashes = (words: readonly string[], argv: readonly string[]): readonly string[] => {

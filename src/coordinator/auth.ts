@@ -1,4 +1,4 @@
-/** Who calls, proved by TokenReview, and whether they may, by SubjectAccessReview. Both remembered for a moment. */
+/** Authenticates callers by TokenReview or user token, and authorizes them by SubjectAccessReview. Results are cached. */
 import { createHash } from "node:crypto";
 import type { FastifyRequest } from "fastify";
 import { audience, group, type Verb } from "../api/names.ts";
@@ -11,11 +11,20 @@ import {
   tokenReview,
   tokenReviewPath,
 } from "../api/review.ts";
+import {
+  parseUserToken,
+  signingRequestName,
+  type UserToken,
+  userTokenSeconds,
+  userTokenSigner,
+} from "../api/user-token.ts";
+import { signingRequestKind } from "../kube/kinds.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { ProblemError } from "../runtime/http/server.ts";
 import { makeLimitEach } from "../runtime/limit-each.ts";
+import { parseTime } from "../runtime/microtime.ts";
 import { makeTtlCache } from "./ttl-cache.ts";
 
 /** A caller that proved who it is. */
@@ -85,13 +94,37 @@ const refusedUnasked = (bearer: string, clock: Clock): Problem | undefined => {
 const podClaim = (user: ReviewedUser, name: string) =>
   user.extra[`authentication.kubernetes.io/${name}`]?.[0];
 
+const userIdentity = ({ username, uid }: ReviewedUser): string =>
+  `user:${digest(username, uid).slice(0, 32)}`;
+
 const principalOf = (user: ReviewedUser): Principal => {
   const uid = podClaim(user, "pod-uid");
   return {
-    identity: uid === undefined ? `user:${digest(user.username, user.uid).slice(0, 32)}` : `pod:${uid}`,
+    identity: uid === undefined ? userIdentity(user) : `pod:${uid}`,
     user,
     pod: podClaim(user, "pod-name"),
   };
+};
+
+const reviewUserToken = async (
+  { secret, requestUid }: UserToken,
+  client: KubeClient,
+  clock: Clock,
+): Promise<Principal | Problem> => {
+  const found = await client.get(signingRequestKind, { name: signingRequestName(secret) });
+  const invalid = unauthenticated(
+    "the bearer token matches no CertificateSigningRequest: check that the kubeconfig is for this cluster",
+  );
+  if (found.outcome === "absent") return invalid;
+  const { metadata, spec } = found.object;
+  const { signerName, username, uid = "", groups = [], extra = {} } = spec;
+  if (metadata.uid !== requestUid || signerName !== userTokenSigner || !username) return invalid;
+  const created = parseTime(metadata.creationTimestamp ?? "");
+  if (created === undefined || clock.wall() - created > BigInt(userTokenSeconds) * 1_000_000n)
+    return unauthenticated("the bearer token has expired: run the command again");
+  const user = { username, uid, groups, extra };
+  // Never a pod's identity: unlike a projected token, this one is not revoked when the pod is deleted.
+  return { identity: userIdentity(user), user, pod: undefined };
 };
 
 const isProblem = (verdict: Principal | Problem): verdict is Problem => "code" in verdict;
@@ -104,6 +137,8 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
   const limited = makeLimitEach(questionsEach);
 
   const review = async (token: string): Promise<Principal | Problem> => {
+    const userToken = parseUserToken(token);
+    if (userToken !== undefined) return reviewUserToken(userToken, client, clock);
     const answer = await client.post(tokenReviewPath, {
       apiVersion: "authentication.k8s.io/v1",
       kind: "TokenReview",
@@ -154,7 +189,8 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
         who.user.username,
         who.user.uid,
         ...who.user.groups,
-        who.pod ?? "",
+        // Authorizers may depend on extras, such as the pod or a token's scopes.
+        JSON.stringify(who.user.extra),
         verb,
         keyOf(resource),
       );

@@ -13,6 +13,7 @@ import {
 } from "../api/k8s.ts";
 import { leaseSchema } from "../api/lease.ts";
 import { apiVersion } from "../api/names.ts";
+import { signingRequestSchema } from "../api/user-token.ts";
 import type { Kind, KubeObject } from "./types.ts";
 
 /** One that is read by `schema`. */
@@ -43,6 +44,13 @@ export const webhookConfigurationKind = kindOf(
   "MutatingWebhookConfiguration",
   "mutatingwebhookconfigurations",
   webhookConfigurationSchema,
+  false,
+);
+export const signingRequestKind = kindOf(
+  "certificates.k8s.io/v1",
+  "CertificateSigningRequest",
+  "certificatesigningrequests",
+  signingRequestSchema,
   false,
 );
 

@@ -317,7 +317,11 @@ describe("the gateway", () => {
           [metadata.namespace ?? "*", resources, verbs].join(" "),
         ),
       );
-    const asks = ["* tokenreviews create", "* subjectaccessreviews create"];
+    const asks = [
+      "* tokenreviews create",
+      "* subjectaccessreviews create",
+      "* certificatesigningrequests get",
+    ];
     expect(rights(rendered())).toEqual([...asks, "* fencedresources list,watch"]);
     expect(rights(rendered("watchNamespaces={shop,depot}"))).toEqual([
       ...asks,

@@ -159,7 +159,7 @@ const heldNow = async (client: KubeClient, resource: ResourceName, now: () => Wa
 
 export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promise<void> => {
   const output = outputOf(flags.output);
-  const { client, namespace, local, close } = connect(flags, deps);
+  const { client, namespace, close } = connect(flags, deps);
   try {
     const ref = resourceNamed(text, namespace);
     const found = await client.get(fencedTaskKind, ref);
@@ -194,14 +194,12 @@ export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promi
         printable(`${decision.action} by ${decision.by}, ${ago(decision.time, now)}: ${decision.reason}`),
       ]);
     const next = nextCommands(task);
-    const way = next === "" || local ? "" : "with --service-account NAME, an account that may decide\n";
     deps.stdout.write(
       columns(facts.map(([title, value]) => [paint("bold", `${title}:`), value])) +
         (task.attempts.length === 0
           ? ""
           : `\n${paint("bold", "Attempts, newest first")}\n${columns(attemptRows(task.attempts, now), "  ")}`) +
-        next +
-        way,
+        next,
     );
   } finally {
     await close();

@@ -18,6 +18,7 @@ export const clusterRights = rightsOf([
   [group, ["fencedsequences/status"], ["update"]],
   ["authentication.k8s.io", ["tokenreviews"], ["create"]],
   ["authorization.k8s.io", ["subjectaccessreviews"], ["create"]],
+  ["certificates.k8s.io", ["certificatesigningrequests"], ["get"]],
   ["", ["namespaces"], ["get"], "kube-system"],
   [registration, ["mutatingwebhookconfigurations"], ["get", "update"], webhookName],
 ]);

@@ -93,6 +93,17 @@ export const signServing = async (
   return pairOf(x509, certificate, keys.privateKey);
 };
 
+/** A well-formed PKCS #10 request, as PEM, whose private key is discarded. */
+export const createUnusableSigningRequest = async (): Promise<string> => {
+  const x509 = await library();
+  const request = await x509.Pkcs10CertificateRequestGenerator.create({
+    name: "CN=fenceline-operator",
+    keys: await newKeys(),
+    signingAlgorithm: algorithm,
+  });
+  return request.toString("pem");
+};
+
 /** What a certificate says of itself; undefined for text that is none. */
 export interface Certificate extends Validity {
   subject: string;

@@ -8,6 +8,7 @@ import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
+import { operatorKubeconfig } from "../../support/fenceline/operator.ts";
 
 /** Of its own: a controller leads one cluster. */
 let cluster: Lab;
@@ -410,5 +411,48 @@ describe("what cannot be read", () => {
       expect(said).toMatchObject({ code: 6, stdout: "" });
       expect(said.stderr).toMatch(/^fenceline: [^\n]*\n$/);
     }
+  });
+});
+
+describe("an operator with a client certificate", { timeout: 90_000 }, () => {
+  const run = (kubeconfig: string, ...words: string[]) =>
+    cli([
+      ...words,
+      "--reason",
+      "incident 7",
+      "--kubeconfig",
+      kubeconfig,
+      "--server",
+      controller.server,
+      "--ca-file",
+      controller.caFile,
+    ]);
+
+  it("retries a task under their own name, and only where RBAC allows it", async () => {
+    const namespace = await resourceIn("operator");
+    await cluster.apply({
+      apiVersion: "fenceline.dev/v1alpha1",
+      kind: "FencedTask",
+      metadata: { name: "import", namespace },
+      spec: { resource: "orders" },
+    });
+    const alice = await operatorKubeconfig(cluster, "alice", namespace);
+    for (const action of ["cancel", "retry"])
+      expect(await run(alice, "tasks", action, `${namespace}/import`)).toMatchObject({ code: 0, stderr: "" });
+    const shown = await cli(["tasks", "show", `${namespace}/import`, "--kubeconfig", alice]);
+    expect(shown.stdout).toMatch(/retry by alice, .*: incident 7/);
+    expect(await run(alice, "release", "default/orders", "--force")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("alice may not force"),
+    });
+  });
+
+  it("is told which role is missing", async () => {
+    expect(await run(await cluster.credentials("bob"), "release", "default/orders", "--force")).toMatchObject(
+      {
+        code: 1,
+        stderr: expect.stringMatching(/"bob" cannot create .* ClusterRoleBinding to fenceline-operator.*\n$/),
+      },
+    );
   });
 });

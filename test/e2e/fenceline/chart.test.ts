@@ -127,6 +127,7 @@ describe("the chart", () => {
       "fencedsequences/status",
       "tokenreviews",
       "subjectaccessreviews",
+      "certificatesigningrequests",
       "namespaces",
       "mutatingwebhookconfigurations",
     ]);

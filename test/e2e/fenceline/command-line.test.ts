@@ -2,6 +2,7 @@
 import { test } from "vitest";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
+import { operatorKubeconfig } from "../../support/fenceline/operator.ts";
 import { cli } from "../../unit/cli/in-process.ts";
 
 const lab = sharedNodes();
@@ -17,12 +18,15 @@ test("an operator takes a resource away from a pod, and a command here has it ne
   const cluster = ["--kubeconfig", lab.kubeconfig, "--context", lab.context];
   const flags = [...cluster, "--service-account", "operator"];
   const { metadata } = await shop.pod("import");
-  const taken = await cli(["release", shop.resource, "--force", "--reason", "the node is gone", ...flags]);
+  const alice = ["--kubeconfig", await operatorKubeconfig(lab, "alice", shop.namespace)];
+  const taken = await cli(["release", shop.resource, "--force", "--reason", "the node is gone", ...alice]);
   expect(taken).toEqual({
     code: 0,
     stdout: `${shop.resource}: taken away from ${metadata.name} (token 1)\n`,
     stderr: "",
   });
+  const history = async () => (await cli(["history", shop.resource, ...alice])).stdout;
+  await expect.poll(history, { timeout: 30_000 }).toMatch(/alice.*the node is gone/);
   const running = cli(["exec", "--resource", shop.resource, ...flags, "--", "sleep", "12"], { process });
   const state = async () => (await cli(["get", shop.resource, "-o", "json", ...cluster])).stdout;
   await expect.poll(state, { timeout: 30_000 }).toContain('"highestToken": "2"');

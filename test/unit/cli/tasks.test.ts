@@ -199,7 +199,7 @@ describe("tasks", { timeout }, () => {
     );
     const kubeconfig = path.join(dev.env.FENCELINE_DEV, "kubeconfig");
     expect((await tasks("show", "shop/decided", "--kubeconfig", kubeconfig)).stdout).toMatch(
-      /\nthen: fenceline tasks retry .*\nwith --service-account NAME, an account that may decide\n$/,
+      /\nthen: fenceline tasks retry .*\n$/,
     );
     expect(await tasks("retry", "shop/decided", "--reason", "right file")).toMatchObject({
       stdout: "shop/decided is Pending: it goes on from checkpoint 1\n",
@@ -251,7 +251,7 @@ it("decides nothing in fenceline dev while the environment names a cluster, as w
       code: 2,
       stdout: "",
       stderr: expect.stringMatching(
-        /^fenceline: at the cluster that KUBECONFIG names, .*\nfenceline: --token-file or --service-account is required, .*\n$/,
+        /^fenceline: at the cluster that KUBECONFIG names, .*\nfenceline: kubeconfig \/somewhere: .*\n$/,
       ),
     });
 });

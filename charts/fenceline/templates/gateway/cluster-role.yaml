@@ -1,5 +1,5 @@
 {{- if (.Values.gateway).enabled }}
-# Who calls, and what he may.
+# Authenticates and authorizes callers.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -12,4 +12,8 @@ rules:
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]
     verbs: [create]
+  # Operators prove their identity by creating one.
+  - apiGroups: [certificates.k8s.io]
+    resources: [certificatesigningrequests]
+    verbs: [get]
 {{- end }}

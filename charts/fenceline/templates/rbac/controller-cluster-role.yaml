@@ -13,13 +13,17 @@ rules:
   - apiGroups: [fenceline.dev]
     resources: [fencedsequences/status]
     verbs: [update]
-  # Who calls, and what he may.
+  # Authenticates and authorizes callers.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]
     verbs: [create]
+  # Operators prove their identity by creating one.
+  - apiGroups: [certificates.k8s.io]
+    resources: [certificatesigningrequests]
+    verbs: [get]
   # The uid of kube-system is the identity of the cluster, which marks the issuer of tokens.
   - apiGroups: [""]
     resources: [namespaces]
