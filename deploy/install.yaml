@@ -357,7 +357,7 @@ spec:
                             - Required
                             - Optional
                         profile:
-                          description: "How the service treats repeated keys, and what its answers mean: stripe-v1, stripe-v2, paypal, none, or one of the gateway's own configuration; up to 63 characters. Left out: as upstreamHonoursKey says."
+                          description: "How the provider treats repeated keys and what its responses mean: stripe, stripe-v1, stripe-v2, paypal, twilio, github, openai, none, or a custom profile; up to 63 characters. Default: determined by upstreamHonoursKey."
                           type: string
                           maxLength: 63
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -367,7 +367,7 @@ spec:
                           type: boolean
                         rejectedStatuses:
                           default: []
-                          description: "Answers of the service that mean that nothing was done: up to 64 HTTP statuses from 300 to 599, default none. 4xx except 408 and 429 always do."
+                          description: "Additional statuses that mean the provider rejected the request: up to 64, from 300 to 599, default none. Unless the profile differs, 301, 307, 308 and 4xx already do, except 401, 408, 429, responses that ask for a retry, and 409 where keys are honored."
                           x-kubernetes-list-type: set
                           maxItems: 64
                           type: array
@@ -376,6 +376,21 @@ spec:
                             minimum: 300
                             maximum: 599
                             format: int32
+                        undecidedStatuses:
+                          description: "Additional statuses that mean the request was not processed and can be retried with the same key: up to 64, from 300 to 599, default none. rejectedStatuses takes precedence."
+                          x-kubernetes-list-type: set
+                          maxItems: 64
+                          type: array
+                          items:
+                            type: integer
+                            minimum: 300
+                            maximum: 599
+                            format: int32
+                        keySalt:
+                          description: "Mixed into new upstream keys: 1 to 63 characters, default none. Set a different value in each installation that uses the same resource name and provider account."
+                          type: string
+                          minLength: 1
+                          maxLength: 63
                         requestLimitKiB:
                           default: 1024
                           description: "Largest request body that changes something, in KiB: 1 to 65536, default 1024."
@@ -385,7 +400,7 @@ spec:
                           format: int32
                         bodyLimitKiB:
                           default: 64
-                          description: "Largest answer that is kept for a replay, in KiB: 0 to 1024, default 64. A larger one is replayed as status, headers and digest."
+                          description: "Largest response body stored for replay, in KiB: 0 to 1024, default 64. Repeating a request with a larger response returns effect_expired."
                           type: integer
                           minimum: 0
                           maximum: 1024

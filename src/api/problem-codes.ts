@@ -40,6 +40,7 @@ export const problems = {
     title: "The task is in a state in which there is nothing of this to decide.",
   },
   checkpoint_out_of_order: { status: 409, title: "A later checkpoint is kept already." },
+  redirect_blocked: { status: 502, title: "The provider's response leads outside the upstream." },
   upstream_unavailable: { status: 503, title: "The service behind the gateway does not answer." },
 } as const satisfies Record<string, { status: number; title: string }>;
 

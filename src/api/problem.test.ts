@@ -35,6 +35,7 @@ test("every code has the status that was published", () => {
     task_ended: 409,
     task_undecided: 409,
     checkpoint_out_of_order: 409,
+    redirect_blocked: 502,
     upstream_unavailable: 503,
   });
 });

@@ -32,6 +32,15 @@ const extras = z.object({
     .describe(
       "With `not_ready`, and where a boundary does not answer: the condition that fails, as `Type/Reason`.",
     ),
+  location: z.string().optional().describe("With `redirect_blocked`: the URL that the provider pointed to."),
+  upstream: z
+    .object({
+      status: z.int().describe("Its HTTP status."),
+      id: z.string().optional().describe("The provider's ID of the result."),
+      digest: z.string().describe("SHA-256 of its body, in base64."),
+    })
+    .optional()
+    .describe("With `effect_expired`: the provider's response, if only its body was not stored."),
   retryAfterMs: z.int().min(0).optional().describe("Milliseconds after which asking again makes sense."),
 });
 export type ProblemExtras = z.infer<typeof extras>;

@@ -69,6 +69,7 @@ const addDev = (program: Command, deps: CliDeps): void => {
     .addOption(new Option("--port <port>", "of the coordinator").default(devDefaults.port, "a free one"))
     .option("--lease <seconds>", "of resources that are made on first use", devDefaults.lease)
     .option("--database-url-file <file>", "guard tables in this PostgreSQL, by a login that owns them")
+    .option("--profiles <file>", "custom gateway profiles")
     .option("--postgres", "bring a PostgreSQL along")
     .option("-o, --output <form>", "json: a line when it is ready, and one for each event")
     .allowExcessArguments()

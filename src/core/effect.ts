@@ -48,7 +48,7 @@ export interface Fingerprint {
   digest: string;
   /** A digest that ignores the order of form and query fields. Separate because older versions compare `digest`. */
   sortedDigest?: string;
-  /** Values that scope a key at the provider, such as the account, by header name. */
+  /** Values that scope a key at the provider, such as the account. */
   scope?: Readonly<Record<string, string>>;
 }
 

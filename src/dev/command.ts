@@ -1,6 +1,7 @@
 /** `fenceline dev`: what it takes from its flags, and what it says while it runs. */
 import { readFileSync, rmdirSync } from "node:fs";
 import path from "node:path";
+import { readProfiles } from "../server/config.ts";
 import { paths } from "../api/http.ts";
 import { devDefaults, type DevFlags, type Out } from "../cli/deps.ts";
 import { CliError } from "../cli/errors.ts";
@@ -175,6 +176,9 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
   const say = (text: string): void => void stdout.write(text);
   const line = (value: object): void => say(`${JSON.stringify(value)}\n`);
   const manifests = manifestsOf(flags.file ?? [], json ? () => {} : say);
+  const profiles = await readProfiles(flags.profiles).catch((error: unknown) => {
+    throw new CliError("usage", `--profiles: ${messageOf(error)}`);
+  });
   let database = databaseUrlFile === undefined ? undefined : readUrl(databaseUrlFile);
 
   const claim = await claimOrShow(flags, folder, deps);
@@ -212,7 +216,18 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
       database = postgres.url;
     }
     interrupted.signal.throwIfAborted();
-    const options = { folder, port, leaseSeconds, keep, database, manifests, clock, random, process };
+    const options = {
+      folder,
+      port,
+      leaseSeconds,
+      keep,
+      database,
+      manifests,
+      profiles,
+      clock,
+      random,
+      process,
+    };
     const dev = await runServer({ ...options, onEvent: json ? line : print });
     const rest = begun.move();
     dev.onStop("database", 10_000, () => rest.disposeAsync());

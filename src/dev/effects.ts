@@ -2,6 +2,7 @@
  * Effects of the gateway in `fenceline dev`: kept in its database, else in memory behind the scratch boundary. The gateway
  * itself is loaded only where a manifest names a service.
  */
+import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { problem } from "../api/problem.ts";
 import type { Boundary } from "../boundary/port.ts";
 import type { BoundaryDriver } from "../boundary/definition.ts";
@@ -35,6 +36,7 @@ export interface DevEffectsOptions {
   database: string | undefined;
   /** By `namespace/name`: what manifests put behind the gateway. */
   services: ReadonlyMap<string, GatewaySpec>;
+  profiles: CustomProfiles;
   /** Who calls shows it, and may do all. */
   token: string;
   user: string;
@@ -69,7 +71,7 @@ const openLedger = async ({
 
 /** Throws one line where the database cannot be used. */
 export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEffects> => {
-  const { services, token, user, scratch, clock, random } = options;
+  const { services, profiles, token, user, scratch, clock, random } = options;
   const { ledger, end } = await openLedger(options);
   const gateway = services.size === 0 ? undefined : await import("./gateway.ts");
   let serving: Gateway | undefined;
@@ -108,7 +110,7 @@ export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEff
         return { items: entries.map(effectRecord) };
       });
       if (gateway === undefined) addLedgerRoutes(app, { ledger, authorize });
-      else serving = gateway.addDevGateway(app, { ledger, authorize, services, clock, random });
+      else serving = gateway.addDevGateway(app, { ledger, authorize, services, profiles, clock, random });
     },
     settled: async () => serving?.settled(),
 

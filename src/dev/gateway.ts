@@ -1,4 +1,5 @@
 /** The shipped gateway, at the address of `fenceline dev`, before the services that manifests name. */
+import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { AdmissionDeps } from "../gateway/admission.ts";
 import { addGateway, type Gateway } from "../gateway/http.ts";
 import type { GatewaySpec } from "../gateway/profiles.ts";
@@ -21,6 +22,7 @@ export const addDevGateway = (
     ledger: Ledger;
     authorize: AdmissionDeps["authorize"];
     services: ReadonlyMap<string, GatewaySpec>;
+    profiles: CustomProfiles;
     clock: Clock;
     random: Random;
   },
@@ -32,7 +34,6 @@ export const addDevGateway = (
     specOf: ({ namespace, name }) => services.get(`${namespace}/${name}`),
     // Whoever wrote the manifest allows it.
     allowed: [...services.values()].map(({ upstream }) => upstream),
-    profiles: {},
     log: silentLogger,
     metrics: makeGatewayMetrics(),
   });

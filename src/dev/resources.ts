@@ -1,5 +1,6 @@
 /** FencedResources with the Secrets that they name, and FencedTasks: declared in files, or made when first asked for. */
 import { z } from "zod";
+import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
 import { apiVersion, group } from "../api/names.ts";
 import { resourceText } from "../api/text.ts";
@@ -64,12 +65,14 @@ const specOf = <T extends { spec: object }>(
 /** What goes with a type of boundary, as the rules of the definition have it. */
 const parts = { PostgreSQL: "postgresql", Gateway: "gateway" } as const;
 
-const checkBoundary = ({ boundary }: FencedResource["spec"]): void => {
+const checkBoundary = ({ boundary }: FencedResource["spec"], profiles: CustomProfiles): void => {
   for (const [type, part] of Object.entries(parts))
     if ((boundary.type === type) !== (boundary[part] !== undefined))
       throw new Error(`spec.boundary.${part} goes with type: ${type}, which needs it: set both or neither`);
-  if (boundary.gateway !== undefined && profileOf(boundary.gateway, {}) === undefined)
-    throw new Error(`there is no profile ${boundary.gateway.profile}: see docs/guides/gateway.md`);
+  if (boundary.gateway !== undefined && profileOf(boundary.gateway, profiles) === undefined)
+    throw new Error(
+      `there is no profile ${boundary.gateway.profile}: define it with --profiles, or see docs/reference/gateway-profiles.md`,
+    );
 };
 
 /** A change of it has the controller look at a resource. */
@@ -85,6 +88,7 @@ export const makeDevResources = (deps: {
   leaseSeconds: number;
   /** URL of the database that is guarded; without one, the scratch boundary stands in for it. */
   database: string | undefined;
+  profiles?: CustomProfiles;
 }): DevResources => {
   const { client, clock, leaseSeconds, database } = deps;
 
@@ -127,7 +131,7 @@ export const makeDevResources = (deps: {
 
   const applyResource = async ({ namespace, name }: ResourceName, manifest: object): Promise<void> => {
     const spec = specOf(fencedResourceKind, { namespace, name }, manifest);
-    checkBoundary(spec);
+    checkBoundary(spec, deps.profiles ?? {});
     const { secretRef, adminSecretRef } = spec.boundary.postgresql ?? {};
     for (const ref of [secretRef, adminSecretRef]) if (ref !== undefined) await ensureLogin(namespace, ref);
     await write(fencedResourceKind, { namespace, name }, spec);

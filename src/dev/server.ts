@@ -5,6 +5,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { stringify } from "yaml";
+import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { controllerConfig } from "../api/config.ts";
 import { leaderLease, systemNamespace } from "../api/names.ts";
 import { taskPath } from "../api/task-http.ts";
@@ -42,6 +43,7 @@ export interface DevServerOptions {
   database?: string | undefined;
   /** Applied before it serves. */
   manifests?: readonly Manifest[];
+  profiles?: CustomProfiles;
   clock: Clock;
   random: Random;
   process: ProcessLike & { readonly pid: number };
@@ -149,7 +151,13 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   for (const verb of verbs) api.reviews.allow(user, verb, "*");
 
   const client = makeKubeClient(api.transport({ name: user }));
-  const resources = makeDevResources({ client, clock, leaseSeconds, database: options.database });
+  const resources = makeDevResources({
+    client,
+    clock,
+    leaseSeconds,
+    database: options.database,
+    profiles: options.profiles ?? {},
+  });
   for (const name of ["kube-system", systemNamespace, "default"]) await resources.ensureNamespace(name);
 
   await resources.refreshLogins();
@@ -166,7 +174,16 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   );
   const { database } = options;
   const scratch = makeScratch();
-  const effects = await openDevEffects({ database, services, token, user, scratch, clock, random });
+  const effects = await openDevEffects({
+    database,
+    services,
+    profiles: options.profiles ?? {},
+    token,
+    user,
+    scratch,
+    clock,
+    random,
+  });
   // The marks of what is behind the gateway stand beside its ledger.
   const central = database === undefined || services.size === 0 ? undefined : databaseSecret;
   if (central !== undefined)

@@ -5,6 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import { readProfiles } from "../server/config.ts";
 import type { DevFault } from "../api/dev-faults.ts";
 import { resourceText } from "../api/text.ts";
 import { type Client, connect } from "../client/holding.ts";
@@ -23,6 +24,8 @@ export interface DevOptions {
   leaseSeconds?: number;
   /** Manifests that are applied before it serves, as by `fenceline dev -f`. */
   files?: readonly string[];
+  /** YAML file with custom gateway profiles, as for `fenceline dev --profiles`. */
+  profilesFile?: string;
 }
 
 /** `holder` is a label, or `namespace/name` of what it holds now. Rejects where there is no such one. */
@@ -56,10 +59,15 @@ export interface TestServer extends AsyncDisposable {
 }
 
 /** Starts it; resolves when it serves. */
-export const startDev = async ({ leaseSeconds = 15, files = [] }: DevOptions = {}): Promise<TestServer> => {
+export const startDev = async ({
+  leaseSeconds = 15,
+  files = [],
+  profilesFile,
+}: DevOptions = {}): Promise<TestServer> => {
   if (!Number.isInteger(leaseSeconds) || leaseSeconds < 3 || leaseSeconds > 3600)
     throw new TypeError(`leaseSeconds is ${leaseSeconds}: give a whole number from 3 to 3600`);
   const manifests = files.flatMap((file) => readManifests(file).taken);
+  const profiles = await readProfiles(profilesFile);
   const folder = mkdtempSync(path.join(tmpdir(), "fenceline-dev-"));
   const clock = makeMovableClock(systemClock);
   const dev = await runServer({
@@ -67,6 +75,7 @@ export const startDev = async ({ leaseSeconds = 15, files = [] }: DevOptions = {
     port: 0,
     leaseSeconds,
     manifests,
+    profiles,
     clock,
     random: systemRandom,
     // It ends with the test, not by signals.

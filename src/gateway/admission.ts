@@ -1,11 +1,11 @@
 /** Who asks, for which resource, and may its upstream be asked: decided before anything of a request is used. */
 import type { FastifyRequest } from "fastify";
-import type { UpstreamProfile } from "../api/gateway-config.ts";
+import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import { ProblemError } from "../runtime/http/server.ts";
-import { type GatewaySpec, profileOf } from "./profiles.ts";
-import { readTarget, type Target } from "./request.ts";
+import { type GatewaySpec, type Profile, profileOf } from "./profiles.ts";
+import { invalid, readBaseUrl, readTarget, resourceIn, type Target } from "./request.ts";
 import type { UpstreamRequest } from "./upstream.ts";
 
 export interface AdmissionDeps {
@@ -21,7 +21,7 @@ export interface AdmissionDeps {
   /** Upstreams that the installation allows. */
   allowed: readonly string[];
   /** Profiles of the installation's own. */
-  profiles: Readonly<Record<string, UpstreamProfile>>;
+  profiles: CustomProfiles;
 }
 
 /** The service behind a resource. */
@@ -29,13 +29,15 @@ export interface Behind {
   /** `namespace/name`. */
   resource: string;
   spec: GatewaySpec;
-  profile: UpstreamProfile;
+  profile: Profile;
   /** All that is asked of it is below this path, which has no slash at its end. */
   upstream: Pick<UpstreamRequest, "origin" | "path">;
 }
 
 export interface Admitted extends Behind {
   target: Target;
+  /** The caller's URL for the upstream, without a trailing slash. */
+  baseUrl: string;
   /** Where the request goes. */
   to: Pick<UpstreamRequest, "origin" | "path" | "method">;
 }
@@ -53,6 +55,8 @@ export interface Admission {
   behind(resource: Target["resource"]): Behind;
   /** Throws the answer to give where the request is not admitted. */
   admit(request: FastifyRequest): Promise<Admitted>;
+  /** Also works for a request that was not admitted. */
+  errorFormat(request: FastifyRequest): Profile["errorFormat"];
 }
 
 export const makeAdmission = (deps: AdmissionDeps): Admission => {
@@ -72,7 +76,7 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
     if (profile === undefined)
       throw refusal(
         "not_ready",
-        `${resource} names the profile ${spec.profile}, which the gateway does not know: see docs/guides/gateway.md`,
+        `${resource} names the profile ${spec.profile}, which the gateway does not know: see docs/reference/gateway-profiles.md`,
       );
     return {
       resource,
@@ -100,6 +104,10 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
 
   return {
     behind,
+    errorFormat({ url }) {
+      const spec = deps.specOf(resourceIn(url));
+      return spec && (known.get(spec)?.profile ?? profileOf(spec, deps.profiles))?.errorFormat;
+    },
     async admit(request) {
       const target = readTarget(request.raw.url ?? "");
       const { namespace, name } = target.resource;
@@ -113,9 +121,14 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
       const who = await deps.authorize(caller, request.ip, target.resource, "acquire");
       if ("code" in who) throw new ProblemError(who);
       const found = behind(target.resource);
+      if (found.profile.allowEncodedSlashes !== true && /%2f/i.test(target.path))
+        throw invalid(
+          "the path has an encoded slash: decode it, or set allowEncodedSlashes in the profile",
+          "path",
+        );
       const { origin, path } = found.upstream;
       const to = { origin, path: (path + target.path || "/") + target.query, method: request.method };
-      return { ...found, target, to };
+      return { ...found, target, to, baseUrl: readBaseUrl(request.raw, target) };
     },
   };
 };

@@ -1,25 +1,26 @@
-/** What the caller of an effect is told: the answer of the upstream, one that was given before, or why there is none. */
+/** The caller's response for an effect: the provider's, a stored one, or an error that explains why there is none. */
 import type { FastifyReply } from "fastify";
-import type { UpstreamProfile } from "../api/gateway-config.ts";
 import { type ProblemCode, problem, type ProblemExtras } from "../api/problem.ts";
-import type { EffectState } from "../core/effect.ts";
+import { shouldRetryHeaders } from "../api/sdk-error.ts";
+import { shown } from "../api/text.ts";
+import { type EffectState, isDecided } from "../core/effect.ts";
 import { messageOf } from "../core/message.ts";
 import type { LedgerEntry } from "../ledger/port.ts";
-import type { EffectOutcome, Run, SendResult } from "../ledger/run.ts";
+import type { EffectOutcome, Run } from "../ledger/run.ts";
 import { ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
-import { give, type KeptAnswer, readKept, type Received, replayOf } from "./response.ts";
+import type { Admitted } from "./admission.ts";
+import { isStoredFailure } from "./classify.ts";
+import { rewriteLinks } from "./links.ts";
+import type { RouteSettings } from "./profiles.ts";
+import { give, type KeptAnswer, readKept, replayOf } from "./response.ts";
+import { leavesUnknown, type Sent } from "./send.ts";
 
-/** How a send ended, with what the caller may be told of it. */
-export interface Sent extends SendResult {
-  received?: Received;
-  failure?: unknown;
-}
-
-/** An effect, and what became of it in this call. */
-interface Carried {
+/** An effect and its outcome in this call. `sent` is undefined if this call sent nothing. */
+interface EffectResult {
+  admitted: Admitted;
+  route: RouteSettings;
   run: Run;
-  profile: UpstreamProfile;
   outcome: EffectOutcome;
   sent: Sent | undefined;
 }
@@ -27,67 +28,101 @@ interface Carried {
 export const unreachable = (error: unknown, then: string): ProblemError =>
   new ProblemError(problem("upstream_unavailable", `${messageOf(error)}; ${then}`, { retryAfterMs: 1000 }));
 
-/** What people have found out, or what is left of an answer that is not kept. */
-const ended: Readonly<Record<EffectState, string>> = {
-  intended: "was not sent yet",
-  sent: "is on its way",
-  unknown: "was sent, and nobody knows whether it was done",
-  succeeded: "was done before, and its answer is not kept: go on without it",
-  rejected: "was not done: Fenceline-Again: true sends it anew",
-  compensated: "was done, and taken back",
+const withoutResponse: Readonly<Record<EffectState, string>> = {
+  intended: "has not been sent",
+  sent: "is in flight",
+  unknown: "has an unknown outcome",
+  succeeded: "already succeeded, but its response is not stored: continue without it",
+  rejected: "was rejected: set Fenceline-Again: true to send it again",
+  compensated: "succeeded and was compensated",
 };
 
-export const answerEffect = (
+const effectError = (
+  { resource, name, id }: Run,
+  code: ProblemCode,
+  detail: string,
+  extras: ProblemExtras = {},
+) => new ProblemError(problem(code, `${resource} ${name}/${id} ${detail}`, { resource, ...extras }));
+
+const causeOf = (sent: Sent | undefined, kept: KeptAnswer | undefined): string => {
+  if (kept === undefined)
+    return `no complete response arrived${sent?.failure === undefined ? "" : ` (${messageOf(sent.failure)})`}`;
+  const text = kept.body !== undefined && "text" in kept.body ? kept.body.text.replaceAll(/\s+/g, " ") : "";
+  return `the provider returned ${kept.status}${sent?.isResend === true ? " to a resend" : ""}${text && ` (${shown(text, 256)})`}`;
+};
+
+const unknownError = (
   reply: FastifyReply,
-  { run, profile: { probe }, outcome, sent }: Carried,
-  log: Logger,
-): FastifyReply => {
-  const { resource } = run;
-  const effect = `${run.name}/${run.id}`;
-  const refusal = (code: ProblemCode, detail: string, extras: ProblemExtras = {}) =>
-    new ProblemError(problem(code, `${resource} ${effect} ${detail}`, { resource, ...extras }));
-  const unknown = (key: string, kept: KeptAnswer | undefined, mayAsk: boolean) => {
-    void reply.header("fenceline-effect", "unknown");
-    const why = sent?.failure === undefined ? "" : ` (${messageOf(sent.failure)})`;
-    const said = kept === undefined ? `no whole answer came${why}` : `the upstream answered ${kept.status}`;
-    const ask = mayAsk || probe !== undefined ? "ask again with the same Idempotency-Key, or " : "";
-    return refusal(
-      "effect_unknown",
-      `was sent, and nobody knows whether it was done: ${said}: ${ask}look on the other side for key ${key}; fenceline effects show ${resource} ${effect} has the next commands`,
-    );
-  };
-  const replay = ({ effect: { state, sends, answer, decision } }: LedgerEntry): FastifyReply => {
-    const kept = readKept(answer);
-    if (state === "unknown") throw unknown(sends.at(-1)?.key ?? "", kept, false);
-    if (kept === undefined || decision !== undefined)
-      throw refusal("effect_expired", `${ended[state]}; nothing was sent now`, { reason: state });
-    return give(reply, replayOf(kept));
-  };
+  { admitted, route, run, sent }: EffectResult,
+  key: string,
+  stored?: KeptAnswer,
+) => {
+  void reply.header("fenceline-effect", "unknown");
+  const kept = sent?.received?.kept ?? stored;
+  const isFinal =
+    sent === undefined ||
+    run.honouredForMs === 0 ||
+    sent.end === "rejected" ||
+    (sent.isResend && kept !== undefined && isStoredFailure(route, kept));
+  const retry = !isFinal || admitted.profile.probe !== undefined ? "retry with the same key, or " : "";
+  const seconds = /^\d{1,6}$/.exec(kept?.headers["retry-after"] ?? "")?.[0] ?? "1";
+  return effectError(
+    run,
+    "effect_unknown",
+    `has an unknown outcome: ${causeOf(sent, kept)}: ${retry}look up key ${key} at the provider; see fenceline effects show ${run.resource} ${run.name}/${run.id}`,
+    isFinal ? {} : { retryAfterMs: Number(seconds) * 1000 },
+  );
+};
+
+const replay = (reply: FastifyReply, result: EffectResult, { effect }: LedgerEntry): FastifyReply => {
+  const { state, sends, answer } = effect;
+  const kept = isDecided(effect) ? undefined : readKept(answer);
+  if (state === "unknown") throw unknownError(reply, result, sends.at(-1)?.key ?? "", kept);
+  const response = kept && replayOf(kept);
+  if (response !== undefined) return give(reply, rewriteLinks(result.admitted, response));
+  if (kept !== undefined) void reply.header("fenceline-body", "not kept");
+  throw effectError(result.run, "effect_expired", `${withoutResponse[state]}; nothing was sent now`, {
+    reason: state,
+    ...(kept !== undefined && { upstream: { status: kept.status, id: kept.id, digest: kept.digest } }),
+  });
+};
+
+/** @throws ProblemError if there is no provider response to return. */
+export const answerEffect = (reply: FastifyReply, result: EffectResult, log: Logger): FastifyReply => {
+  const { admitted, run, outcome, sent } = result;
   switch (outcome.outcome) {
     case "sent":
     case "unrecorded": {
       const isRecorded = outcome.outcome === "sent";
-      if (!isRecorded) log.error({ resource, effect }, "the upstream answered, and the ledger does not");
-      if (outcome.sent.end === "unknown")
-        throw unknown(outcome.key, sent?.received?.kept, run.honouredForMs > 0);
+      if (!isRecorded)
+        log.error(
+          { resource: run.resource, effect: `${run.name}/${run.id}` },
+          "failed to record the provider's response",
+        );
+      if (sent !== undefined && leavesUnknown(sent)) throw unknownError(reply, result, outcome.key);
       if (sent?.received === undefined)
-        throw unreachable(sent?.failure, "nothing was sent: ask again with the same Idempotency-Key");
-      const { status, headers, rest } = sent.received;
-      const mark = { "fenceline-effect": isRecorded ? "sent" : "unknown" };
-      return give(reply, { status, headers: { ...headers, ...mark }, body: rest });
+        throw unreachable(sent?.failure, "nothing was sent: retry with the same key");
+      const { status, rest: body } = sent.received;
+      const headers = {
+        ...sent.received.headers,
+        ...(sent.end === "rejected" && shouldRetryHeaders(false)),
+        "fenceline-effect": isRecorded ? "sent" : "unknown",
+      };
+      return give(reply, rewriteLinks(admitted, { status, headers, body }));
     }
     case "in_flight":
-      throw refusal("effect_in_flight", "is on its way: ask again, or send Prefer: wait=30", {
+      throw effectError(run, "effect_in_flight", "is in flight: retry, or send Prefer: wait=30", {
         retryAfterMs: 1000,
       });
     case "reused":
-      throw refusal(
+      throw effectError(
+        run,
         "idempotency_key_reused",
         outcome.entry.effect.state === "rejected"
-          ? "was rejected with another content: Fenceline-Again: true sends the corrected one"
-          : "stands for another request already: give this one a key of its own",
+          ? "was rejected with different content: Fenceline-Again: true sends the corrected one"
+          : "was used for a different request: repeat the original request, or use a new key if this is a separate operation",
       );
     case "known":
-      return replay(outcome.entry);
+      return replay(reply, result, outcome.entry);
   }
 };

@@ -1,18 +1,8 @@
-/**
- * A request that changes something: an effect in the ledger, sent once.
- *
- * | what became of it | answer | `Fenceline-Effect` |
- * | --- | --- | --- |
- * | done, refused, or put off by the upstream | that of the upstream | sent |
- * | done or refused before | the recorded one | replayed |
- * | sent, and nobody knows | 502 `effect_unknown` | unknown |
- * | on its way for another caller | 409 `effect_in_flight` | |
- * | never left | 409, 422, 428, 503 | |
- */
-import type { FastifyReply, FastifyRequest } from "fastify";
-import type { UpstreamProfile } from "../api/gateway-config.ts";
+/** A request that changes something: claimed in the ledger under its fencing token, sent once, and recorded. */
+import type { IncomingMessage } from "node:http";
+import type { FastifyReply } from "fastify";
 import { problem } from "../api/problem.ts";
-import type { Effect } from "../core/effect.ts";
+import { differingScope, type Effect } from "../core/effect.ts";
 import { type Answer, type Ledger, OutcomeUnknown } from "../ledger/port.ts";
 import { ledgerRefusal } from "../ledger/refusal.ts";
 import { type EffectOutcome, type Run, runEffect, type SendSighting } from "../ledger/run.ts";
@@ -22,12 +12,18 @@ import { goneSignal, ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
 import type { GatewayMetrics } from "../runtime/metrics.ts";
 import type { Admitted } from "./admission.ts";
-import { type PassedAnswer, readKept, receive } from "./response.ts";
-import { answerEffect, type Sent } from "./effect-response.ts";
+import { isStoredFailure } from "./classify.ts";
+import { answerEffect } from "./effect-response.ts";
+import type { Fields } from "./fields.ts";
+import { fingerprintOf } from "./fingerprint.ts";
+import { derivedKey, headerKey, isGeneratedKey, missingKey, scopeOf } from "./identity.ts";
+import { giveStream } from "./pass.ts";
 import type { Probes } from "./probe.ts";
-import { endOf } from "./profiles.ts";
-import { type EffectRequest, readBody, readEffect, requestDigest, requestHeaders } from "./request.ts";
-import { NoUpstream, type UpstreamRequest, type Upstreams } from "./upstream.ts";
+import type { RouteSettings } from "./profiles.ts";
+import { readEffect, requestHeaders, shortName } from "./request.ts";
+import { type PassedAnswer, readKept } from "./response.ts";
+import { leavesUnknown, type Sent, sendOnce, storedAnswer } from "./send.ts";
+import type { Upstreams } from "./upstream.ts";
 
 export interface EffectDeps {
   ledger: Ledger;
@@ -38,15 +34,16 @@ export interface EffectDeps {
   metrics: GatewayMetrics;
 }
 
-/** Nobody knows what became of it, by this call or since an earlier one. */
-const isUnknown = (outcome: EffectOutcome): boolean =>
-  outcome.outcome === "known"
-    ? outcome.entry.effect.state === "unknown"
-    : outcome.outcome === "sent" && outcome.sent.end === "unknown";
+interface WriteRequest {
+  admitted: Admitted;
+  route: RouteSettings;
+  body: Buffer;
+  fields: Fields;
+}
 
 export interface Effects {
-  /** Throws the answer to give where nothing of the upstream can be given. */
-  carryOut(admitted: Admitted, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply>;
+  /** @throws ProblemError if there is no provider response to return. */
+  carryOut(write: WriteRequest, reply: FastifyReply): Promise<FastifyReply>;
   settled(): Promise<void>;
 }
 
@@ -58,51 +55,74 @@ const hourMs = 3_600_000;
 /** As metrics name it. */
 const boundary = "Gateway";
 
-/** What was asked again and failed again fails for ever, where the upstream repeats its failures. */
-const hasFailedAgain = ({ sends, answer }: Effect<Answer>): boolean => {
-  const key = sends.at(-1)?.key;
+const hasFailedAgain = (route: RouteSettings, { sends, answer }: Effect<Answer>): boolean => {
   const kept = readKept(answer);
-  // The key is in use: that is no failure.
-  return kept !== undefined && kept.status !== 409 && sends.filter((send) => send.key === key).length > 1;
+  return kept !== undefined && sends.at(-1)?.from === "unknown" && isStoredFailure(route, kept);
 };
 
-/** How it is sent: by the caller's words, and by what the resource says of its service. */
-const runOf = (
-  { resource, spec, profile }: Admitted,
-  { token, name, again, waitMs }: EffectRequest,
-): Omit<Run, "id" | "digest" | "signal"> => ({
-  resource,
-  name,
-  token,
-  again,
-  honouredForMs: profile.honouredSeconds * 1000 * margin,
-  worthResending: (effect) => !profile.repeatsFailures || !hasFailedAgain(effect),
-  waitMs,
-  leaseMs,
-  keepMs: spec.retentionHours * hourMs,
-});
+const idOf = async (
+  { ledger, random }: EffectDeps,
+  { admitted, route, fields }: WriteRequest,
+  raw: IncomingMessage,
+  name: string,
+): Promise<string> => {
+  const { resource, profile, spec } = admitted;
+  const { keyFrom = [], idempotency = spec.idempotency } = route;
+  const given = headerKey(raw, "idempotency-key") ?? headerKey(raw, profile.keyHeader);
+  if (given !== undefined) {
+    if (keyFrom.length === 0 && !isGeneratedKey(given)) return given;
+    // An effect recorded under this key, before the upgrade or before `keyFrom` was set, must not be repeated.
+    if ((await ledger.read({ resource, name, id: given })) !== undefined) return given;
+  }
+  const derived = keyFrom.length === 0 ? undefined : derivedKey(keyFrom, fields);
+  if (derived === undefined && idempotency === "Required") throw missingKey(keyFrom, given);
+  return derived ?? given ?? random.uuid();
+};
+
+const runOf = async (
+  deps: EffectDeps,
+  write: WriteRequest,
+  raw: IncomingMessage,
+  signal: AbortSignal,
+): Promise<Run> => {
+  const { admitted, route, body } = write;
+  const { resource, spec, profile, target } = admitted;
+  const { token, name, again, waitMs, fields } = readEffect(raw, target.path);
+  return {
+    resource,
+    name,
+    id: await idOf(deps, write, raw, name),
+    token,
+    again,
+    salt: spec.keySalt,
+    honouredForMs: route.honouredSeconds * 1000 * margin,
+    worthResending: (effect) => !hasFailedAgain(route, effect),
+    waitMs,
+    leaseMs,
+    keepMs: spec.retentionHours * hourMs,
+    signal,
+    ...fingerprintOf(raw, target, body, fields),
+    ...(profile.scope.length > 0 && { scope: scopeOf(admitted, raw) }),
+  };
+};
+
+/**
+ * The first account to use a key gets the plain effect name, under which older versions stored it too. Each further
+ * account gets `name@account`.
+ */
+const runInScope = async (
+  ...[deps, run, send]: Parameters<typeof runEffect>
+): Promise<{ run: Run; outcome: EffectOutcome }> => {
+  const outcome = await runEffect(deps, run, send);
+  const value = outcome.outcome === "reused" ? differingScope(outcome.entry.effect, run) : undefined;
+  if (value === undefined) return { run, outcome };
+  return runInScope(deps, { ...run, name: shortName(`${run.name}@${value}`) }, send);
+};
 
 export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): Effects => {
-  const { ledger, upstreams, clock, random, log, metrics } = deps;
+  const { ledger, clock, random, log, metrics } = deps;
   const sightings = new Map<string, SendSighting>();
   const running = new Set<Promise<unknown>>();
-
-  /** Never throws: what cannot be known is unknown. */
-  const send = async (
-    request: UpstreamRequest,
-    profile: UpstreamProfile,
-    most: number,
-    pass: (answer: PassedAnswer) => void,
-  ): Promise<Sent> => {
-    metrics.effectSendsTotal.inc();
-    try {
-      const received = await receive(await upstreams.send(request), { most, id: profile.id, pass, clock });
-      return { end: endOf(profile, received.status), answer: received.kept, received };
-    } catch (failure) {
-      if (failure instanceof NoUpstream && !failure.left) return { end: "undone", failure };
-      return { end: "unknown", answer: { failure: messageOf(failure) }, failure };
-    }
-  };
 
   /** Why the ledger did not let it through. */
   const refusalOf = (error: unknown, gone: AbortSignal): unknown => {
@@ -126,52 +146,46 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
   };
 
   return {
-    async carryOut(admitted, { raw }, reply) {
-      const { resource, spec, profile, upstream, to } = admitted;
+    async carryOut(write, reply) {
+      const { admitted, route, body } = write;
+      const { resource, profile, upstream, to } = admitted;
+      const { raw } = reply.request;
       const gone = goneSignal(reply);
       if (raw.headers["fencing-token"] === undefined) metrics.missingTokenRejectionsTotal.inc({ boundary });
-      const asked = readEffect(raw, admitted.target.path);
-      if (asked.id === undefined && spec.idempotency === "Required")
-        throw new ProblemError(
-          problem(
-            "idempotency_key_missing",
-            "send the header Idempotency-Key: your own name for this act, for example the number of an order, the same in each attempt",
-          ),
-        );
-      const body = await readBody(raw, spec.requestLimitKiB);
-      const run: Run = {
-        ...runOf(admitted, asked),
-        id: asked.id ?? random.uuid(),
-        digest: requestDigest(raw, admitted.target, body, asked.fields),
-        signal: gone,
-      };
-      // What the upstream compresses nobody could read in the ledger, nor could whoever asks next.
+      const run = await runOf(deps, write, raw, gone).catch((error: unknown) => {
+        throw refusalOf(error, gone);
+      });
+      // A compressed body could not be inspected, or replayed to a caller that accepts another encoding.
       const { "accept-encoding": _, ...headers } = requestHeaders(raw);
       const passing = Promise.withResolvers<PassedAnswer>();
       let sent: Sent | undefined;
-      const settled = runEffect({ ledger, clock, random, sightings }, run, async (key) => {
-        const keyed = { ...headers, [profile.keyHeader.toLowerCase()]: key };
-        const request = { ...to, headers: keyed, body, fresh: profile.honouredSeconds === 0 };
-        sent = await send(request, profile, spec.bodyLimitKiB * 1024, passing.resolve);
-        const { end, answer } = sent;
-        metrics.effectsTotal.inc({ state: end });
+      const settled = runInScope({ ledger, clock, random, sightings }, run, async (key, isResend) => {
+        const keyed = { ...headers, [profile.keyHeader]: key };
+        const request = { ...to, headers: keyed, body, fresh: route.honouredSeconds === 0 };
+        metrics.effectSendsTotal.inc();
+        sent = await sendOnce(deps, request, { admitted, route, isResend, pass: passing.resolve });
+        const { end, conclusive } = sent;
+        metrics.effectsTotal.inc({ state: end === "rejected" && leavesUnknown(sent) ? "undone" : end });
         if (end === "unknown") metrics.effectUnknownTotal.inc();
-        return answer === undefined ? { end } : { end, answer };
-      }).then(
-        (outcome) => ({ outcome }),
-        (error: unknown) => ({ error }),
-      );
+        return { end, conclusive, answer: storedAnswer(sent) };
+      }).catch((error: unknown) => ({ error }));
       running.add(settled);
       void settled.then((result) => {
         running.delete(settled);
         const { probe } = profile;
-        if (probe !== undefined && "outcome" in result && isUnknown(result.outcome))
-          probes.follow(run, { probe, upstream, headers });
+        if (probe === undefined || "error" in result) return;
+        const { outcome } = result;
+        if (
+          outcome.outcome === "known"
+            ? outcome.entry.effect.state === "unknown"
+            : sent !== undefined && leavesUnknown(sent)
+        )
+          probes.follow(result.run, { probe, upstream, headers });
       });
 
       const first = await Promise.race([settled, passing.promise]);
       if ("error" in first) throw refusalOf(first.error, gone);
-      if ("outcome" in first) return answerEffect(reply, { run, profile, outcome: first.outcome, sent }, log);
+      if ("outcome" in first) return answerEffect(reply, { admitted, route, sent, ...first }, log);
       void settled.then((result) => {
         const isRecorded = "outcome" in result && result.outcome.outcome === "sent";
         if (isRecorded && sent?.received !== undefined) return first.body.end(sent.received.rest);
@@ -181,11 +195,10 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
         );
         return first.body.destroy(new Error("the answer broke off"));
       });
-      const mark = { "fenceline-effect": "sent" };
-      return reply
-        .code(first.status)
-        .headers({ ...first.headers, ...mark })
-        .send(first.body);
+      return giveStream(admitted, reply, {
+        ...first,
+        headers: { ...first.headers, "fenceline-effect": "sent" },
+      });
     },
 
     async settled() {

@@ -2,15 +2,14 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { paths } from "../api/http.ts";
 import { problem } from "../api/problem.ts";
-import { goneSignal, type HttpsApp, ProblemError } from "../runtime/http/server.ts";
+import { type HttpsApp, ProblemError, sendSdkError, toProblem } from "../runtime/http/server.ts";
 import { type AdmissionDeps, makeAdmission } from "./admission.ts";
-import { give } from "./response.ts";
 import { type EffectDeps, makeEffects } from "./effect.ts";
-import { unreachable } from "./effect-response.ts";
+import { requestFields } from "./fields.ts";
 import { addLedgerRoutes } from "./ledger-routes.ts";
 import { makeProbes } from "./probe.ts";
-import { endToEnd, requestHeaders } from "./request.ts";
-import { NoUpstream } from "./upstream.ts";
+import { invalid, normalizePath, readBody } from "./request.ts";
+import { passThrough } from "./pass.ts";
 
 export type GatewayDeps = AdmissionDeps & EffectDeps;
 
@@ -28,42 +27,44 @@ export const addGateway = (app: HttpsApp, deps: GatewayDeps): Gateway => {
   const probes = makeProbes(deps, ending.signal);
   const effects = makeEffects(deps, probes);
 
-  /** What changes nothing goes through as it comes. */
-  const pass = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
-    const { to } = await admission.admit(request);
+  const read = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
+    const admitted = await admission.admit(request);
     const { "content-length": length = "0", "transfer-encoding": chunked } = request.headers;
     if (length !== "0" || chunked !== undefined)
-      throw new ProblemError(
-        problem("invalid_request", `a ${to.method} has no body here: leave it out`, { field: "body" }),
-      );
-    const signal = goneSignal(reply);
-    const asked = { ...to, headers: requestHeaders(request.raw), fresh: false, signal };
-    const answer = await upstreams
-      .send(asked)
-      // A kept connection may have been closed meanwhile, and this can be asked again.
-      .catch((error: unknown) => {
-        if (signal.aborted || !(error instanceof NoUpstream) || !error.left) throw error;
-        return upstreams.send({ ...asked, fresh: true });
-      })
-      .catch((error: unknown) => {
-        throw unreachable(error, "ask again");
-      });
-    const headers = endToEnd(answer.headers);
-    if (!Buffer.isBuffer(answer.body)) return reply.code(answer.status).headers(headers).send(answer.body);
-    return give(reply, { status: answer.status, headers, body: answer.body });
+      throw invalid(`a ${request.method} request cannot have a body: remove it`, "body");
+    return passThrough(upstreams, admitted, reply);
+  };
+
+  const write = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
+    const admitted = await admission.admit(request);
+    const { spec, profile, upstream, target } = admitted;
+    const body = await readBody(request.raw, spec.requestLimitKiB);
+    const fields = requestFields(request.headers["content-type"] ?? "", body, target.query);
+    const path = normalizePath(target.path);
+    const route = profile.route(
+      request.method,
+      upstream.path === "" ? [path] : [upstream.path + path, path],
+      fields,
+    );
+    return route.mode === "pass"
+      ? passThrough(upstreams, admitted, reply, body)
+      : effects.carryOut({ admitted, route, body, fields }, reply);
   };
 
   void app.register(async (scope) => {
+    scope.setErrorHandler((error, request, reply) =>
+      sendSdkError(reply, toProblem(error, request, deps.log), admission.errorFormat(request)),
+    );
     // Bodies are handed on as they are.
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser("*", (_request, payload, done) => done(null, payload));
     const path = `${paths.resource(":namespace", ":name")}/proxy`;
     for (const url of [path, `${path}/*`]) {
-      scope.route({ method: ["GET", "HEAD"], url, exposeHeadRoute: false, handler: pass });
+      scope.route({ method: ["GET", "HEAD"], url, exposeHeadRoute: false, handler: read });
       scope.route({
         method: ["POST", "PUT", "PATCH", "DELETE"],
         url,
-        handler: async (request, reply) => effects.carryOut(await admission.admit(request), request, reply),
+        handler: write,
       });
     }
   });

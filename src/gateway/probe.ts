@@ -7,14 +7,14 @@
  * | 404, or an empty list on the way to `field` | rejected, where `absent` says so and no request can be on its way any more |
  * | anything else, or nothing | still unknown |
  */
-import type { UpstreamProfile } from "../api/gateway-config.ts";
+import type { UpstreamProfile } from "../api/gateway-profile.ts";
 import type { EffectState } from "../core/effect.ts";
 import { messageOf } from "../core/message.ts";
 import { type EffectName, type Ledger, type LedgerEntry, standingOf } from "../ledger/port.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { type KeptAnswer, type PassedAnswer, readKept, receive } from "./response.ts";
-import { fieldAt, parseJson } from "./request.ts";
+import { fieldAt, parseJson } from "./fields.ts";
 import type { UpstreamHeaders, UpstreamRequest, Upstreams } from "./upstream.ts";
 
 type Probe = NonNullable<UpstreamProfile["probe"]>;
@@ -106,7 +106,8 @@ export const makeProbes = (
     };
     try {
       const answer = await upstreams.send(request);
-      return (await receive(answer, { most: answerMost, id: undefined, pass: leave, clock })).kept;
+      const limits = { maxStoredBytes: answerMost, maxBufferedBytes: answerMost };
+      return (await receive({ ...answer, headers: {} }, { ...limits, pass: leave, clock })).kept;
     } catch (error) {
       return late.signal.aborted ? `no answer within ${answerMs / 1000} s` : messageOf(error);
     } finally {
@@ -130,7 +131,10 @@ export const makeProbes = (
     const decided = await ledger.decide(entry, { state: outcome, reason: `${by}: ${said}`.slice(0, 512) });
     if (decided) {
       const effect = `${name.name}/${name.id}`;
-      log.info({ resource: name.resource, effect, state: outcome, said }, "an unknown effect has an end");
+      log.info(
+        { resource: name.resource, effect, state: outcome, said },
+        "resolved effect with unknown outcome",
+      );
       return { state: outcome, said };
     }
     const now = await ledger.read(name);

@@ -1,66 +1,94 @@
-/**
- * How services treat repeated keys, and what their answers mean.
- *
- * Stripe: "Idempotent requests" in its API reference says that keys may be removed once they are 24 hours old, that v1
- * repeats the first answer, failures too, and that nothing is kept where a request conflicts with another one. "Advanced
- * error handling" says that 429, and 401 without an API key, come before the keys are looked at. "API v2 overview" says
- * that v2 knows a key for 30 days, and tries again what failed.
- *
- * PayPal: "Idempotency" in its REST reference says that a repeated `PayPal-Request-Id` gets the latest status, and that of
- * two at once the second may fail. How long an id is known differs: "Orders v2" says 6 hours, the least.
- *
- * Neither has a request that finds by such a key what was done: there is no probe for them.
- */
+/** Compiles the profile of a resource, and finds the settings that apply to a request. */
 import type { FencedResourceSpec } from "../api/fenced-resource.ts";
-import { type UpstreamProfile, upstreamProfile } from "../api/gateway-config.ts";
-import type { SendEnd } from "../core/effect.ts";
-
-const hour = 3600;
-
-const shippedProfiles: Readonly<Record<string, UpstreamProfile>> = {
-  "stripe-v1": upstreamProfile.parse({
-    honouredSeconds: 24 * hour,
-    repeatsFailures: true,
-    id: "id",
-  }),
-  "stripe-v2": upstreamProfile.parse({ honouredSeconds: 30 * 24 * hour, id: "id" }),
-  paypal: upstreamProfile.parse({
-    keyHeader: "PayPal-Request-Id",
-    honouredSeconds: 6 * hour,
-    id: "id",
-  }),
-  none: upstreamProfile.parse({}),
-};
-
-/** `upstreamHonoursKey: true`, which names no end. */
-const honoursKey: UpstreamProfile = {
-  ...upstreamProfile.parse({}),
-  honouredSeconds: Number.POSITIVE_INFINITY,
-};
+import type {
+  CustomProfiles,
+  ProfileRoute,
+  ResponseRule,
+  ScopeSource,
+  UpstreamProfile,
+} from "../api/gateway-profile.ts";
+import { type Fields, matchesAll } from "./fields.ts";
+import { shippedProfiles } from "./shipped-profiles.ts";
 
 export type GatewaySpec = NonNullable<FencedResourceSpec["boundary"]["gateway"]>;
 
-/** The profile that a resource names, with its own words about rejections; undefined where nobody knows that name. */
-export const profileOf = (
-  { profile, upstreamHonoursKey, rejectedStatuses }: GatewaySpec,
-  own: Readonly<Record<string, UpstreamProfile>>,
-): UpstreamProfile | undefined => {
-  const byFlag = upstreamHonoursKey ? honoursKey : shippedProfiles["none"];
-  const found = profile === undefined ? byFlag : (own[profile] ?? shippedProfiles[profile]);
-  return found && { ...found, rejected: [...rejectedStatuses, ...found.rejected] };
+/** The settings for one request. */
+export interface RouteSettings extends Omit<ProfileRoute, "path" | "methods" | "body"> {
+  honouredSeconds: number;
+  responses: ResponseRule[];
+}
+
+export interface Profile extends Pick<UpstreamProfile, "probe" | "errorFormat" | "allowEncodedSlashes"> {
+  /** In lower case, like `storeHeaders`. */
+  keyHeader: string;
+  storeHeaders: readonly string[];
+  linkFields: readonly string[];
+  scope: readonly ScopeSource[];
+  /** `paths` are the request's path with and without the path of the upstream. */
+  route(method: string, paths: readonly string[], fields: Fields): RouteSettings;
+}
+
+const pathPattern = (path: string): RegExp => {
+  const source = path.replace(/\/$/, "").replaceAll(/\/\*\*|[^\w/]/g, (token) => {
+    if (token === "/**") return "(?:/.*)?";
+    return token === "*" ? "[^/]*" : `\\${token}`;
+  });
+  return new RegExp(`^${source}$`);
 };
 
-/** What an answer with this status says about the effect. */
-export const endOf = (
-  { done, rejected, undecided, honouredSeconds }: UpstreamProfile,
-  status: number,
-): SendEnd => {
-  if (rejected.includes(status)) return "rejected";
-  if (done.includes(status)) return "succeeded";
-  if (undecided.includes(status) || status === 401 || status === 429) return "undone";
-  // The key is in use: an earlier request with it, which a proxy may have repeated, is under way.
-  if (status === 409 && honouredSeconds > 0) return "unknown";
-  if (status === 408 || status >= 500) return "unknown";
-  // They ask for the same request at another place.
-  return status >= 400 || [301, 307, 308].includes(status) ? "rejected" : "succeeded";
+const byStatus = (outcome: ResponseRule["outcome"], status: number[] = []): ResponseRule[] =>
+  status.length === 0 ? [] : [{ status, outcome }];
+
+/** The routes of a profile in order of precedence, ending with its defaults. */
+const routesOf = (profile: UpstreamProfile): ProfileRoute[] => {
+  const { routes = [], responses = [], rejected, done, undecided, ...defaults } = profile;
+  const rules = [
+    ...byStatus("rejected", rejected),
+    ...byStatus("succeeded", done),
+    ...byStatus("retryable", undecided),
+  ];
+  return [...routes, { ...defaults, path: "/**", responses: [...responses, ...rules] }];
+};
+
+const compile = (spec: GatewaySpec, own: UpstreamProfile): Profile => {
+  const base = shippedProfiles[own.extends ?? "none"];
+  const { keyHeader = "Idempotency-Key", probe, errorFormat, allowEncodedSlashes } = { ...base, ...own };
+  const overrides = [
+    ...byStatus("rejected", spec.rejectedStatuses),
+    ...byStatus("retryable", spec.undecidedStatuses),
+  ];
+  const routes = [own, base].flatMap(routesOf).map((route) => ({ route, pattern: pathPattern(route.path) }));
+  return {
+    keyHeader: keyHeader.toLowerCase(),
+    probe,
+    errorFormat,
+    allowEncodedSlashes,
+    storeHeaders: [base, own].flatMap(({ storeHeaders = [] }) =>
+      storeHeaders.map((name) => name.toLowerCase()),
+    ),
+    linkFields: [base, own].flatMap(({ linkFields = [] }) => linkFields),
+    scope: [base, own].flatMap(({ scope = [] }) => scope),
+    route(method, paths, fields) {
+      const matching = routes
+        .filter(
+          ({ route: { methods, body }, pattern }) =>
+            methods?.some((one) => one === method) !== false &&
+            paths.some((path) => pattern.test(path)) &&
+            matchesAll(body, fields),
+        )
+        .map(({ route }) => route);
+      const settings: RouteSettings = { honouredSeconds: 0, responses: [] };
+      Object.assign(settings, ...matching.toReversed());
+      settings.responses = overrides.concat(...matching.map(({ responses = [] }) => responses));
+      return settings;
+    },
+  };
+};
+
+/** The profile that a resource names; undefined if there is none with that name. */
+export const profileOf = (spec: GatewaySpec, custom: CustomProfiles): Profile | undefined => {
+  if (spec.profile === undefined)
+    return compile(spec, spec.upstreamHonoursKey ? { honouredSeconds: Number.POSITIVE_INFINITY } : {});
+  const found = new Map(Object.entries({ ...shippedProfiles, ...custom })).get(spec.profile);
+  return found && compile(spec, found);
 };

@@ -2,10 +2,8 @@
 import { hash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { problem } from "../api/problem.ts";
-import { nameText, namespaceText, shown, tokenCodec } from "../api/text.ts";
+import { nameText, namespaceText, tokenCodec } from "../api/text.ts";
 import type { Token } from "../core/token.ts";
-import { digestOf } from "../ledger/digest.ts";
-import { missingValue } from "../ledger/port.ts";
 import { ProblemError } from "../runtime/http/server.ts";
 import type { UpstreamHeaders } from "./upstream.ts";
 
@@ -17,7 +15,7 @@ export interface Target {
   query: string;
 }
 
-const invalid = (detail: string, field: string): ProblemError =>
+export const invalid = (detail: string, field: string): ProblemError =>
   new ProblemError(problem("invalid_request", detail, { field }));
 
 const route = /^\/v1\/namespaces\/([^/?]+)\/resources\/([^/?]+)\/proxy(\/[^?]*)?(\?.*)?$/;
@@ -29,7 +27,8 @@ const usual = /^(?:\/[\w~-][\w.~-]*)*\/?$/;
 const isPlain = (part: string): boolean => {
   try {
     const text = part.includes("%") ? decodeURIComponent(part) : part;
-    return text !== "." && text !== ".." && !/[/\\\p{Cc}]/u.test(text);
+    // Encoded slashes must not hide a dot segment or an empty one.
+    return !/(?:^|\/)\.\.?(?:\/|$)|^\/|\/\/|[\\\p{Cc}]/u.test(text);
   } catch {
     return false;
   }
@@ -38,6 +37,12 @@ const isPlain = (part: string): boolean => {
 const isPlainly = (path: string, query: string): boolean =>
   (query === "" && usual.test(path)) ||
   (!/[^!-~]|#/.test(path + query) && !path.includes("//") && path.split("/").every(isPlain));
+
+/** The resource in a proxy URL, not yet validated. */
+export const resourceIn = (url: string): Target["resource"] => {
+  const [, namespace = "", name = ""] = route.exec(url) ?? [];
+  return { namespace, name };
+};
 
 /** Reads the address as it came, for whoever decoded it first could be shown another one. */
 export const readTarget = (url: string): Target => {
@@ -52,22 +57,30 @@ export const readTarget = (url: string): Target => {
   const path = found?.[3] ?? "";
   const query = found?.[4] ?? "";
   if (!isPlainly(path, query))
-    throw invalid("the path has an empty part, a dot part or an encoded slash: write it plainly", "path");
+    throw invalid("the path has an empty segment, a dot segment or an invalid character: remove it", "path");
   return { resource: { namespace, name }, path, query };
 };
 
 /** A header that may be there once. */
-const single = ({ headersDistinct }: IncomingMessage, name: string): string | undefined => {
+export const single = ({ headersDistinct }: IncomingMessage, name: string): string | undefined => {
   const values = headersDistinct[name] ?? [];
   if (values.length > 1) throw invalid(`${name} was sent ${values.length} times: send it once`, name);
   return values[0]?.trim();
 };
 
+/** The URL under which the caller reaches the upstream. A local proxy or a custom fetch sends its own. */
+export const readBaseUrl = ({ headers }: IncomingMessage, { resource }: Target): string => {
+  const given = headers["fenceline-base-url"];
+  if (given === undefined)
+    return `https://${headers.host}/v1/namespaces/${resource.namespace}/resources/${resource.name}/proxy`;
+  if (typeof given === "string" && /^https?:\/\/[\w.:[\]-]+(?:\/[\w.~%/-]*)?$/.test(given))
+    return given.replace(/\/$/, "");
+  throw invalid("Fenceline-Base-Url: give one http or https URL without a query", "fenceline-base-url");
+};
+
 export interface EffectRequest {
   token: Token;
   name: string;
-  /** Undefined where none was given. */
-  id: string | undefined;
   /** Fields of the body that make it this effect; undefined: all of it. */
   fields: string[] | undefined;
   again: boolean;
@@ -77,12 +90,8 @@ export interface EffectRequest {
 /** Longest `Prefer: wait`, in seconds. */
 const waitMost = 60;
 
-/** `"K"` and `K` are one key: some write it as a structured field, some do not. */
-const unquoted = (text: string): string =>
-  /^"(?:[^"\\]|\\["\\])*"$/.test(text) ? text.slice(1, -1).replaceAll(/\\(["\\])/g, "$1") : text;
-
 /** The same for each way to write an address: escapes of what needs none, a slash at its end. */
-const sameAddress = (path: string): string =>
+export const normalizePath = (path: string): string =>
   path
     .replaceAll(/%[\da-f]{2}/gi, (escape) => {
       const character = String.fromCharCode(Number.parseInt(escape.slice(1), 16));
@@ -90,15 +99,18 @@ const sameAddress = (path: string): string =>
     })
     .replace(/\/$/, "");
 
-const nameMost = 128;
+const maxNameLength = 128;
+
+/** Fits `name` into the ledger's limit without making two names equal. */
+export const shortName = (name: string): string => {
+  if (name.length <= maxNameLength) return name;
+  const digest = hash("sha256", name).slice(0, 32);
+  return `${name.slice(0, maxNameLength - digest.length - 1)}~${digest}`;
+};
 
 /** `POST:v1:charges`, so that one key on two routes is two effects. Names have no slash. */
-const routeName = (method: string, path: string): string => {
-  const name = method + sameAddress(path).replaceAll(":", "%3A").replaceAll("/", ":");
-  if (name.length <= nameMost) return name;
-  const digest = hash("sha256", name).slice(0, 32);
-  return `${name.slice(0, nameMost - digest.length - 1)}~${digest}`;
-};
+const routeName = (method: string, path: string): string =>
+  shortName(method + normalizePath(path).replaceAll(":", "%3A").replaceAll("/", ":"));
 
 export const readEffect = (request: IncomingMessage, path: string): EffectRequest => {
   const offered = single(request, "fencing-token");
@@ -108,19 +120,6 @@ export const readEffect = (request: IncomingMessage, path: string): EffectReques
     );
   const token = tokenCodec.safeParse(offered);
   if (!token.success) throw invalid(`Fencing-Token: ${token.error.issues[0]?.message}`, "fencing-token");
-  const key = single(request, "idempotency-key");
-  const id = key === undefined ? undefined : unquoted(key);
-  // Clients write other letters in different bytes: one key would be two.
-  if (id !== undefined && !/^[ -~]{1,255}$/.test(id))
-    throw invalid(
-      "Idempotency-Key: give 1 to 255 printable ASCII characters, for example the number of an order",
-      "idempotency-key",
-    );
-  if (id !== undefined && missingValue.test(id))
-    throw invalid(
-      `Idempotency-Key: ${id} is what a program writes where a value is missing: give your own name for this act`,
-      "idempotency-key",
-    );
   const name = single(request, "fenceline-effect-name") ?? routeName(request.method ?? "", path);
   if (!/^[ -.0-~]{1,128}$/.test(name))
     throw invalid(
@@ -134,7 +133,6 @@ export const readEffect = (request: IncomingMessage, path: string): EffectReques
   return {
     token: token.data,
     name,
-    id,
     fields: single(request, "fenceline-effect-fields")
       ?.split(",")
       .map((field) => field.trim()),
@@ -163,68 +161,6 @@ export const readBody = async (request: IncomingMessage, mostKiB: number): Promi
   if (length > most) throw tooLarge();
   return Buffer.concat(parts);
 };
-
-/** A field of JSON by its path, as `data.id`. */
-export const fieldAt = (value: unknown, path: string): unknown =>
-  path
-    .split(".")
-    .reduce<unknown>(
-      (inner, name) =>
-        typeof inner === "object" && inner !== null && Object.hasOwn(inner, name)
-          ? Reflect.get(inner, name)
-          : undefined,
-      value,
-    );
-
-/** Undefined where it is none, or none that this can be told of: too deep, or with numbers that would be rounded. */
-const jsonDigest = (text: string): string | undefined => {
-  try {
-    return /[:[,]\s*-?\d[\d.]{15}/.test(text) ? undefined : digestOf(JSON.parse(text));
-  } catch {
-    return undefined;
-  }
-};
-
-/** Undefined where it is none. */
-export const parseJson = (text: string): unknown => {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-};
-
-/** What the body says, without what differs each time that the same is sent. */
-const contentOf = (type: string, body: Buffer, fields: readonly string[] | undefined): unknown => {
-  if (fields !== undefined) {
-    const text = body.toString("utf8");
-    const isForm = /^application\/x-www-form-urlencoded\b/i.test(type);
-    const form = new URLSearchParams(isForm ? text : "");
-    const json = isForm ? undefined : parseJson(text);
-    return fields.map((field) => {
-      const value = form.has(field) ? form.getAll(field) : fieldAt(json, field);
-      if (value === undefined)
-        throw invalid(`Fenceline-Effect-Fields: the body has no ${shown(field)}`, "fenceline-effect-fields");
-      return [field, value];
-    });
-  }
-  const json = /^application\/([\w.+-]+\+)?json\b/i.test(type)
-    ? jsonDigest(body.toString("utf8"))
-    : undefined;
-  if (json !== undefined) return json;
-  const boundary = /^multipart\/.*;\s*boundary="?([^";]+)/i.exec(type)?.[1];
-  const text = boundary === undefined ? body : body.toString("latin1").replaceAll(`--${boundary}`, "--");
-  return hash("sha256", text);
-};
-
-/** Of what is asked for: another request under the same key is a mistake of the caller. */
-export const requestDigest = (
-  { method, headers }: IncomingMessage,
-  { path, query }: Target,
-  body: Buffer,
-  fields: readonly string[] | undefined,
-): string =>
-  digestOf([method, sameAddress(path) + query, contentOf(headers["content-type"] ?? "", body, fields)]);
 
 /** Headers of one connection alone (RFC 9110, section 7.6.1), and those that are made anew for the next. */
 const ofConnection = new Set([

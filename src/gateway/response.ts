@@ -3,7 +3,8 @@ import { createHash } from "node:crypto";
 import { PassThrough } from "node:stream";
 import type { FastifyReply } from "fastify";
 import { z } from "zod";
-import { endToEnd, fieldAt, parseJson } from "./request.ts";
+import { shouldRetryHeaders } from "../api/sdk-error.ts";
+import { type Fields, jsonFields } from "./fields.ts";
 import type { UpstreamHeaders, UpstreamAnswer } from "./upstream.ts";
 import { errorOf } from "../core/message.ts";
 import type { Clock } from "../runtime/clock.ts";
@@ -17,7 +18,7 @@ const keptAnswer = z.object({
   length: z.int(),
   /** SHA-256 of the body, in base64. */
   digest: z.string(),
-  /** Left out where it was too long. */
+  /** Absent if it was too long or contained a credential. */
   body: z.union([z.object({ text: z.string() }), z.object({ base64: z.string() })]).optional(),
 });
 export type KeptAnswer = z.infer<typeof keptAnswer>;
@@ -38,18 +39,31 @@ const keptHeaders = [
   "request-id",
   "x-request-id",
   "paypal-debug-id",
+  "x-message-id",
+  "x-github-request-id",
+  "twilio-request-id",
+  "idempotent-replayed",
+  "stripe-should-retry",
+  "x-should-retry",
 ];
+
+/** Largest body that is buffered to evaluate response rules or to rewrite links. */
+export const maxInspectedBytes = 16 * 1024 * 1024;
+
+/** Recognizes a token response (RFC 6749, section 5.1) as JSON or as a form, on routes that no profile lists. */
+const credential = /"(?:access|refresh|id|auth|client)_?token"\s*:\s*"|(?:^|&)(?:access|refresh|id)_token=/i;
 
 /** Text where it is one: people read it in `fenceline effects show`. PostgreSQL's JSON has no NUL. */
 const keptBody = (body: Buffer): KeptAnswer["body"] => {
   const text = body.toString("utf8");
+  if (credential.test(text)) return undefined;
   return !text.includes("\0") && Buffer.from(text).equals(body)
     ? { text }
     : { base64: body.toString("base64") };
 };
 
-const idOf = (text: string, field: string): string | undefined => {
-  const found = fieldAt(parseJson(text), field);
+const idOf = (fields: Fields, field: string | undefined): string | undefined => {
+  const found = field === undefined ? undefined : fields(field);
   return typeof found === "string" || typeof found === "number" ? String(found).slice(0, 255) : undefined;
 };
 
@@ -76,6 +90,8 @@ export interface Received {
   status: number;
   headers: UpstreamHeaders;
   kept: KeptAnswer;
+  /** Of the buffered part of the body. */
+  fields: Fields;
   /** All of it, or only its last piece where the rest went on already. */
   rest: Buffer;
 }
@@ -102,67 +118,70 @@ const roomIn = (stream: PassThrough, clock: Clock): Promise<void> =>
     stream.once("drain", go).once("close", go);
   });
 
+interface ReceiveOptions {
+  maxStoredBytes: number;
+  /** A longer response goes to `pass`. */
+  maxBufferedBytes: number;
+  /** Goes to `pass` from its first byte. */
+  isStream?: boolean;
+  storeHeaders?: readonly string[];
+  id?: string | undefined;
+  pass: (answer: PassedAnswer, beginning: Fields) => void;
+  clock: Clock;
+}
+
 /**
- * Reads an answer to its end, whatever becomes of the caller. What is longer than `most` bytes is handed on as it comes, by
- * way of `pass`, but for its last piece: nobody has the whole answer before the ledger has it. Rejects where it breaks off.
+ * Reads a response to its end, even if the caller disconnects. What is forwarded through `pass` stays incomplete until
+ * the ledger has the outcome: a long response lacks its last chunk, and a stream lacks its end.
+ *
+ * @throws if the response breaks off.
  */
 export const receive = async (
-  { status, headers: all, body }: UpstreamAnswer,
-  {
-    most,
-    id,
-    pass,
-    clock,
-  }: { most: number; id: string | undefined; pass: (answer: PassedAnswer) => void; clock: Clock },
+  { status, headers, body }: Omit<UpstreamAnswer, "headers"> & { headers: UpstreamHeaders },
+  { maxStoredBytes, maxBufferedBytes, isStream = false, storeHeaders = [], id, pass, clock }: ReceiveOptions,
 ): Promise<Received> => {
-  const headers = endToEnd(all);
   const hash = createHash("sha256");
-  const parts: Buffer[] = [];
+  const unsent: Buffer[] = [];
+  const stored: Buffer[] = [];
   let length = 0;
   let passing: PassThrough | undefined;
-  let found: string | undefined;
+  let fields: Fields | undefined;
   try {
     for await (const part of Buffer.isBuffer(body) ? [body] : (body as AsyncIterable<Buffer>)) {
       hash.update(part);
       length += part.length;
-      if (length > most && passing === undefined) {
-        if (id !== undefined) found = idOf(wholeJson(Buffer.concat([...parts, part]).toString("utf8")), id);
-        passing = new PassThrough();
-        // Of a caller that went away.
-        passing.on("error", () => undefined);
-        pass({ status, headers, body: passing });
+      unsent.push(part);
+      if (length <= maxStoredBytes) stored.push(part);
+      if (passing === undefined && (isStream || length > maxBufferedBytes)) {
+        const beginning = Buffer.concat(unsent);
+        fields = jsonFields(() => wholeJson(beginning.toString("utf8")));
+        // An error here only means that the caller disconnected.
+        passing = new PassThrough().on("error", () => undefined);
+        const { "content-length": _, ...unsized } = headers;
+        pass({ status, headers: isStream ? unsized : headers, body: passing }, fields);
       }
       if (passing !== undefined)
-        for (const ready of parts.splice(0))
+        for (const ready of unsent.splice(0, unsent.length - (isStream ? 0 : 1)))
           if (!passing.destroyed && !passing.write(ready)) await roomIn(passing, clock);
-      parts.push(part);
     }
   } catch (error) {
     passing?.destroy(errorOf(error));
     throw error;
   }
-  const rest = Buffer.concat(parts);
-  const whole = passing === undefined;
-  if (whole && id !== undefined) found = idOf(rest.toString("utf8"), id);
-  return {
-    status,
-    headers,
-    rest,
-    kept: {
-      status,
-      headers: Object.fromEntries(
-        keptHeaders.flatMap((name) => (headers[name] === undefined ? [] : [[name, String(headers[name])]])),
-      ),
-      ...(found !== undefined && { id: found }),
-      length,
-      digest: hash.digest("base64"),
-      ...(whole && { body: keptBody(rest) }),
-    },
-  };
+  const rest = Buffer.concat(unsent);
+  fields ??= jsonFields(() => rest.toString("utf8"));
+  const kept: KeptAnswer = { status, headers: {}, length, digest: hash.digest("base64") };
+  for (const name of keptHeaders.concat(storeHeaders))
+    if (headers[name] !== undefined && name !== "set-cookie") kept.headers[name] = String(headers[name]);
+  const found = idOf(fields, id);
+  if (found !== undefined) kept.id = found;
+  const content = length <= maxStoredBytes ? keptBody(Buffer.concat(stored)) : undefined;
+  if (content !== undefined) kept.body = content;
+  return { status, headers, rest, fields, kept };
 };
 
 /** An answer whose body is at hand. */
-interface WholeAnswer {
+export interface WholeAnswer {
   status: number;
   headers: UpstreamHeaders;
   body: Buffer;
@@ -177,18 +196,15 @@ export const give = (reply: FastifyReply, { status, headers, body }: WholeAnswer
   return reply;
 };
 
-/** A kept answer as it is given again. */
-export const replayOf = ({ status, headers, body, digest }: KeptAnswer): WholeAnswer => {
-  const marks = { "idempotent-replayed": "true", "fenceline-effect": "replayed" };
-  if (body === undefined)
-    return {
-      status,
-      headers: { ...headers, ...marks, "fenceline-body": "not kept", "repr-digest": `sha-256=:${digest}:` },
-      body: Buffer.alloc(0),
-    };
-  return {
+/** The replay of a stored response. Undefined without its body, because an SDK would see an empty success. */
+export const replayOf = ({ status, headers, body }: KeptAnswer): WholeAnswer | undefined =>
+  body && {
     status,
-    headers: { ...headers, ...marks },
+    headers: {
+      ...headers,
+      ...(status >= 400 && shouldRetryHeaders(false)),
+      "idempotent-replayed": "true",
+      "fenceline-effect": "replayed",
+    },
     body: "text" in body ? Buffer.from(body.text) : Buffer.from(body.base64, "base64"),
   };
-};

@@ -8,6 +8,7 @@ import { Readable } from "node:stream";
 import { callbackify, promisify } from "node:util";
 import { Agent, buildConnector, type Dispatcher } from "undici";
 import { messageOf } from "../core/message.ts";
+import { skipInterimResponses } from "./interim.ts";
 
 export type UpstreamHeaders = Record<string, string | string[]>;
 
@@ -87,7 +88,7 @@ const guarded = (
     let last: unknown = new Error(`${hostname} has no address`);
     for (const address of addresses)
       try {
-        return await connect({ ...options, hostname: address });
+        return skipInterimResponses(await connect({ ...options, hostname: address }));
       } catch (error) {
         last = error;
       }

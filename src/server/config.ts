@@ -3,6 +3,7 @@ import { parse as parseYaml } from "yaml";
 import type { z } from "zod";
 import { controllerConfig } from "../api/config.ts";
 import { gatewayConfig } from "../api/gateway-config.ts";
+import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { parse } from "../api/text.ts";
 import { messageOf } from "../core/message.ts";
 
@@ -23,3 +24,7 @@ const readConfig = async <T>(path: string, schema: z.ZodType<T>): Promise<T> => 
 
 export const readControllerConfig = (path: string) => readConfig(path, controllerConfig);
 export const readGatewayConfig = (path: string) => readConfig(path, gatewayConfig);
+
+/** Reads a file that holds the `profiles` section of the gateway's configuration. */
+export const readProfiles = async (path: string | undefined): Promise<CustomProfiles> =>
+  path === undefined ? {} : (await readConfig(path, gatewayConfig.pick({ profiles: true }))).profiles;

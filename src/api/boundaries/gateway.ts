@@ -25,7 +25,7 @@ export const gatewaySpec = z
       .regex(/^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/)
       .optional()
       .describe(
-        "How the service treats repeated keys, and what its answers mean: stripe-v1, stripe-v2, paypal, none, or one of the gateway's own configuration; up to 63 characters. Left out: as upstreamHonoursKey says.",
+        "How the provider treats repeated keys and what its responses mean: stripe, stripe-v1, stripe-v2, paypal, twilio, github, openai, none, or a custom profile; up to 63 characters. Default: determined by upstreamHonoursKey.",
       ),
     upstreamHonoursKey: z
       .boolean()
@@ -35,16 +35,29 @@ export const gatewaySpec = z
       ),
     rejectedStatuses: z.array(int32(300, 599)).max(64).default([]).meta({
       description:
-        "Answers of the service that mean that nothing was done: up to 64 HTTP statuses from 300 to 599, default none. 4xx except 408 and 429 always do.",
+        "Additional statuses that mean the provider rejected the request: up to 64, from 300 to 599, default none. Unless the profile differs, 301, 307, 308 and 4xx already do, except 401, 408, 429, responses that ask for a retry, and 409 where keys are honored.",
       "x-kubernetes-list-type": "set",
     }),
+    undecidedStatuses: z.array(int32(300, 599)).max(64).optional().meta({
+      description:
+        "Additional statuses that mean the request was not processed and can be retried with the same key: up to 64, from 300 to 599, default none. rejectedStatuses takes precedence.",
+      "x-kubernetes-list-type": "set",
+    }),
+    keySalt: z
+      .string()
+      .min(1)
+      .max(63)
+      .optional()
+      .describe(
+        "Mixed into new upstream keys: 1 to 63 characters, default none. Set a different value in each installation that uses the same resource name and provider account.",
+      ),
     requestLimitKiB: int32(1, 65_536)
       .default(1024)
       .describe("Largest request body that changes something, in KiB: 1 to 65536, default 1024."),
     bodyLimitKiB: int32(0, 1024)
       .default(64)
       .describe(
-        "Largest answer that is kept for a replay, in KiB: 0 to 1024, default 64. A larger one is replayed as status, headers and digest.",
+        "Largest response body stored for replay, in KiB: 0 to 1024, default 64. Repeating a request with a larger response returns effect_expired.",
       ),
     retentionHours: int32(1, 87_600)
       .default(168)

@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { bodyMaxBytes } from "../../api/http.ts";
 import { type Problem, problem, problemType } from "../../api/problem.ts";
+import { sdkError } from "../../api/sdk-error.ts";
 import type { WallTime } from "../../core/time.ts";
 import { readCertificate } from "../tls/x509.ts";
 import { type CertificateSource, followKeyPair, type KeyPair, readKeyPair } from "../tls/certificate.ts";
@@ -90,6 +91,30 @@ const sendProblem = async (reply: FastifyReply, body: Problem): Promise<void> =>
   await reply.code(body.status).type(problemType).send(JSON.stringify(body));
 };
 
+/** For the gateway, and for requests that match no route, which may come from an SDK with a wrong base URL. */
+export const sendSdkError = async (
+  reply: FastifyReply,
+  ...error: Parameters<typeof sdkError>
+): Promise<void> => {
+  const { status, headers, body } = sdkError(...error);
+  await reply.code(status).headers(headers).send(body);
+};
+
+/** The response for an error that a handler threw. Logs unexpected errors. */
+export const toProblem = (
+  error: unknown,
+  request: FastifyRequest,
+  log: Logger,
+  limits = apiLimits,
+): Problem => {
+  const known = problemOf(error, limits);
+  if (known) return known;
+  const seen = { error: errorOf(error), traceId: request.id };
+  if (brokenOff(request)) log.debug(seen, "the caller went away in the middle of its request");
+  else log.error(seen, "request failed unexpectedly");
+  return problem("outcome_unknown", `unexpected failure, trace ${request.id}: ask again, or see the log`);
+};
+
 /** 128 bits in hexadecimal: the caller's trace (W3C Trace Context), or a new one. Becomes `request.id`. */
 const traceId = (request: IncomingMessage, random: Random): string => {
   const given = request.headers["traceparent"];
@@ -112,7 +137,7 @@ const refuseConnection =
       error.code === "HPE_HEADER_OVERFLOW"
         ? problem("payload_too_large", `the headers are larger than ${limits.headers} bytes: send less`)
         : problem("invalid_request", "this is no whole HTTP/1.1 request");
-    const text = JSON.stringify(body);
+    const text = sdkError(body).body;
     socket.end(
       `HTTP/1.1 ${body.status} ${STATUS_CODES[body.status]}\r\nContent-Type: ${problemType}\r\n` +
         `Content-Length: ${Buffer.byteLength(text)}\r\nConnection: close\r\n\r\n${text}`,
@@ -131,7 +156,7 @@ const fastifyOptions = (limits: Limits, random: Random) => ({
   // Names may have 253 characters; what is longer is refused by name and not by the router.
   routerOptions: { maxParamLength: 1024 },
   frameworkErrors: (error: Error, _request: unknown, reply: FastifyReply) =>
-    void sendProblem(reply, problemOf(error, limits) ?? problem("invalid_request", "the path is malformed")),
+    void sendSdkError(reply, problemOf(error, limits) ?? problem("invalid_request", "the path is malformed")),
   clientErrorHandler: refuseConnection(limits),
   genReqId: (request: IncomingMessage) => traceId(request, random),
 });
@@ -195,21 +220,9 @@ const equip = <Server extends HttpServer | HttpsServer>(
 ): void => {
   app.server.maxHeadersCount = limits.headerCount;
   refuseFloods(app);
-  app.setErrorHandler(async (error, request, reply) => {
-    const known = problemOf(error, limits);
-    if (!known) {
-      const seen = { error: errorOf(error), traceId: request.id };
-      if (brokenOff(request)) log.debug(seen, "the caller went away in the middle of its request");
-      else log.error(seen, "request failed unexpectedly");
-    }
-    await sendProblem(
-      reply,
-      known ??
-        problem("outcome_unknown", `unexpected failure, trace ${request.id}: ask again, or see the log`),
-    );
-  });
+  app.setErrorHandler((error, request, reply) => sendProblem(reply, toProblem(error, request, log, limits)));
   app.setNotFoundHandler(async (request, reply) => {
-    await sendProblem(
+    await sendSdkError(
       reply,
       problem(
         "unknown_path",

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { parseBoundary } from "../../../src/api/boundary-spec.ts";
-import { type UpstreamProfile, upstreamProfile } from "../../../src/api/gateway-config.ts";
+import { customProfiles } from "../../../src/api/gateway-profile.ts";
 import { problem } from "../../../src/api/problem.ts";
 import type { Token } from "../../../src/core/token.ts";
 import { addGateway } from "../../../src/gateway/http.ts";
@@ -25,7 +25,7 @@ export interface GatewayOptions extends Partial<UpstreamOptions> {
   /** Of `spec.boundary.gateway`. */
   spec?: object;
   allowed?: string[];
-  profiles?: Record<string, Partial<UpstreamProfile>>;
+  profiles?: Record<string, object>;
   clock?: Clock;
   /** Left out: one in memory. */
   ledger?: Ledger;
@@ -66,9 +66,7 @@ export const startGateway = async (options: GatewayOptions) => {
     ledger,
     upstreams,
     allowed,
-    profiles: Object.fromEntries(
-      Object.entries(options.profiles ?? {}).map(([name, own]) => [name, upstreamProfile.parse(own)]),
-    ),
+    profiles: customProfiles.parse(options.profiles ?? {}),
     authorize: async (authorization, _address, _resource, verb) =>
       authorization === (verb === "reconcile" ? "Bearer operator" : "Bearer worker")
         ? { user: verb === "reconcile" ? "olga" : "worker" }

@@ -89,7 +89,7 @@ describe("a request that changes something", () => {
     expect(upstream.arrived).toHaveLength(2);
   });
 
-  test.each(["undefined", "null", "NaN", "[object Object]"])(
+  test.each(["undefined", "null", "NaN", "None", "<nil>", "[object Object]"])(
     "called %s is refused: it would be one for all who lack a value",
     async (key) => {
       const gateway = await start();
@@ -283,14 +283,16 @@ describe("what the upstream answers", () => {
 
   test("the released boolean and its rejections go on working", async () => {
     const honouring = await start({ spec: { upstreamHonoursKey: true, rejectedStatuses: [503] } });
-    answering("hang up", 503);
-    expect(await charge(honouring)).toMatchObject({ code: "effect_unknown" });
+    answering("hang up", 201, 503);
+    const lost = { "idempotency-key": "lost" };
+    expect(await charge(honouring, lost)).toMatchObject({ code: "effect_unknown" });
+    expect(await charge(honouring, lost)).toMatchObject({ status: 201 });
     expect(await charge(honouring)).toMatchObject({ status: 503, headers: { "fenceline-effect": "sent" } });
     expect(await charge(honouring)).toMatchObject({
       status: 503,
       headers: { "fenceline-effect": "replayed" },
     });
-    expect(upstream.arrived).toHaveLength(2);
+    expect(upstream.arrived).toHaveLength(3);
   });
 
   test("PayPal gets its key in its own header, and its id is kept", async () => {
@@ -462,7 +464,7 @@ test("what people decided is told, and nothing is sent", async () => {
   await gateway.ledger.decide(entry, { state: "succeeded", reason: "it is in their books" });
   const done = await charge(gateway);
   expect(done).toMatchObject({ status: 409, code: "effect_expired" });
-  expect(done.body).toContain("was done before");
+  expect(done.body).toContain("already succeeded");
   const other = { "idempotency-key": "4712" };
   answering("hang up");
   await charge(gateway, other);
@@ -471,7 +473,7 @@ test("what people decided is told, and nothing is sent", async () => {
   await gateway.ledger.decide(second, { state: "rejected", reason: "it never arrived" });
   const undone = await charge(gateway, other);
   expect(undone).toMatchObject({ status: 409, code: "effect_expired" });
-  expect(undone.body).toContain("was not done: Fenceline-Again: true sends it anew");
+  expect(undone.body).toContain("was rejected: set Fenceline-Again: true");
   expect(upstream.arrived).toHaveLength(2);
 });
 

@@ -2,7 +2,7 @@
 import { writeFile } from "node:fs/promises";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { upstreamProfile } from "../../../src/api/gateway-config.ts";
+import { customProfiles } from "../../../src/api/gateway-profile.ts";
 import { readProbe } from "../../../src/gateway/probe.ts";
 import { effectRecord } from "../../../src/ledger/record.ts";
 import { type FakeClock, makeFakeClock } from "../../support/clock.ts";
@@ -20,7 +20,7 @@ const bank = {
 
 describe("an answer", () => {
   const read = (given: object, status: number, text?: string) => {
-    const { probe } = upstreamProfile.parse({ probe: { path: "/{key}", ...given } });
+    const { probe } = customProfiles.valueType.parse({ probe: { path: "/{key}", ...given } });
     if (probe === undefined) throw new Error("it was given");
     return readProbe(probe, { status, ...(text !== undefined && { body: { text } }) });
   };
@@ -109,7 +109,7 @@ describe("the gateway looks it up, as its caller", () => {
     expect(await pay(gateway)).toMatchObject({
       status: 502,
       code: "effect_unknown",
-      body: expect.stringContaining("ask again with the same Idempotency-Key"),
+      body: expect.stringContaining("retry with the same key"),
     });
     await another();
     await expect.poll(() => effectOf(gateway)).toMatchObject({ state: "succeeded" });

@@ -117,10 +117,11 @@ describe("only the upstream of the resource is asked, below its path", () => {
     expect(upstream.arrived).toEqual([]);
   });
 
-  test("a redirect is handed on, and not followed", async () => {
+  test("a redirect is rewritten to the gateway, and not followed", async () => {
     const gateway = await start();
-    const location = `${upstream.url}/elsewhere`;
-    upstream.answer = (_request, response) => response.writeHead(307, { location }).end();
+    const location = `https://127.0.0.1:${gateway.port}${proxyPath}/elsewhere`;
+    upstream.answer = (_request, response) =>
+      response.writeHead(307, { location: `${upstream.url}/elsewhere` }).end();
     expect(await gateway.ask("GET", "/a")).toMatchObject({ status: 307, headers: { location } });
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 307, headers: { location } });
     expect(upstream.arrived).toHaveLength(2);
@@ -316,13 +317,9 @@ describe("large, slow, early and broken answers", () => {
     expect(Buffer.from(first.body, "base64").equals(large)).toBe(true);
     const text = createHash("sha256").update(large.toString("base64")).digest("base64");
     expect(await gateway.ask("POST", "/a")).toMatchObject({
-      status: 200,
-      body: "",
-      headers: {
-        "fenceline-effect": "replayed",
-        "fenceline-body": "not kept",
-        "repr-digest": `sha-256=:${text}:`,
-      },
+      code: "effect_expired",
+      body: expect.stringContaining(text),
+      headers: { "fenceline-body": "not kept" },
     });
     expect(upstream.arrived).toHaveLength(1);
   });
@@ -351,7 +348,7 @@ describe("large, slow, early and broken answers", () => {
         await clock.advance(1000);
         return gateway.ask("POST", "/a");
       })
-      .toMatchObject({ status: 200, headers: { "fenceline-effect": "replayed" } });
+      .toMatchObject({ code: "effect_expired", body: expect.stringContaining("already succeeded") });
     socket.destroy();
   });
 
@@ -381,8 +378,8 @@ describe("large, slow, early and broken answers", () => {
     rest.resolve();
     await gateway.gateway.settled();
     expect(await gateway.ask("POST", "/a")).toMatchObject({
-      status: 200,
-      headers: { "fenceline-effect": "replayed", "repr-digest": `sha-256=:${digest}:` },
+      code: "effect_expired",
+      body: expect.stringContaining(`"upstream":{"status":200,"digest":"${digest}"}`),
     });
   });
 
@@ -436,6 +433,18 @@ describe("large, slow, early and broken answers", () => {
     expect(await gateway.ask("POST", "/a", { body })).toMatchObject({
       headers: { "fenceline-effect": "replayed" },
     });
+  });
+
+  test.each([1, 7, 1000])("an unrequested 100 Continue is skipped, in chunks of %i bytes", async (size) => {
+    const text = `${"HTTP/1.1 100 Continue\r\n\r\n".repeat(2)}HTTP/1.1 201 Created\r\ncontent-length: 12\r\n\r\nHTTP/1.1 100`;
+    const write = (socket: Socket, at = 0): void => {
+      if (at < text.length)
+        socket
+          .setNoDelay()
+          .write(text.slice(at, at + size), () => setTimeout(() => write(socket, at + size), 1));
+    };
+    const gateway = await start({ upstream: await startSpeaker(write) });
+    expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 201, body: "HTTP/1.1 100" });
   });
 
   test("hints before the answer are not the answer", async () => {

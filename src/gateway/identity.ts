@@ -1,0 +1,84 @@
+/** Which effect a request belongs to: its key, its name, and the account that it acts for. */
+import { hash } from "node:crypto";
+import type { IncomingMessage } from "node:http";
+import type { ScopeSource } from "../api/gateway-profile.ts";
+import { problem } from "../api/problem.ts";
+import { missingValue } from "../ledger/port.ts";
+import { ProblemError } from "../runtime/http/server.ts";
+import type { Admitted } from "./admission.ts";
+import { type Fields, jsonFields } from "./fields.ts";
+import { invalid, shortName, single } from "./request.ts";
+
+/** `"K"` and `K` are one key: some clients write it as a structured field. */
+const unquoted = (text: string): string =>
+  /^"(?:[^"\\]|\\["\\])*"$/.test(text) ? text.slice(1, -1).replaceAll(/\\(["\\])/g, "$1") : text;
+
+/** Clients encode non-ASCII characters differently, which would turn one key into two. */
+const printableKey = /^[ -~]{1,255}$/;
+
+/** The key in a header. @throws ProblemError if it is malformed. */
+export const headerKey = (request: IncomingMessage, header: string): string | undefined => {
+  const text = single(request, header);
+  if (text === undefined) return undefined;
+  const key = unquoted(text);
+  if (!printableKey.test(key))
+    throw invalid(`${header}: give 1 to 255 printable ASCII characters, such as an order ID`, header);
+  if (missingValue.test(key))
+    throw invalid(
+      `${header}: ${key} is what a program writes where a value is missing: send a key such as an order ID`,
+      header,
+    );
+  return key;
+};
+
+const isKeyPart = (value: unknown): boolean =>
+  typeof value === "string" ? value.trim() !== "" && !missingValue.test(value) : Number.isSafeInteger(value);
+
+/** The key formed from request fields; undefined if one is missing. */
+export const derivedKey = (names: readonly string[], fields: Fields): string | undefined => {
+  const values = names.map((name) => fields(name));
+  if (!values.every(isKeyPart)) return undefined;
+  const texts = values.map(String);
+  const [first = ""] = texts;
+  // Several fields are often personal data, such as a phone number and a message.
+  return texts.length === 1 && printableKey.test(first) ? first : hash("sha256", JSON.stringify(texts));
+};
+
+/** Keys that Stripe's Node SDK and Stainless SDKs generate for each call. A new holder would generate another one. */
+export const isGeneratedKey = (key: string): boolean => /^(?:stripe|stainless)-\w+-retry-/.test(key);
+
+export const missingKey = (keyFrom: readonly string[], given: string | undefined): ProblemError => {
+  const stable = "a value that is the same in every attempt, such as an order ID";
+  const cause =
+    given === undefined ? "the request has no idempotency key" : "the SDK generated a random idempotency key";
+  const detail =
+    keyFrom.length > 0
+      ? `this route derives its key from ${keyFrom.join(", ")}: set each to ${stable} (a string or an integer)`
+      : `${cause}: set Idempotency-Key to ${stable}`;
+  return new ProblemError(problem("idempotency_key_missing", detail));
+};
+
+const scopeValue = ({ pattern, claims }: ScopeSource, header: string): string => {
+  if (claims !== undefined) {
+    const payload = jsonFields(() => Buffer.from(header.split(".")[1] ?? "", "base64url").toString());
+    return claims.map((name) => payload(name)).find((value) => typeof value === "string") ?? "";
+  }
+  if (pattern === undefined) return header;
+  const text = /^basic /i.test(header) ? Buffer.from(header.slice(6), "base64").toString() : header;
+  return new RegExp(pattern).exec(text)?.[0] ?? "";
+};
+
+/** The values that scope the key at the provider. An absent header has the empty value. */
+export const scopeOf = (
+  { profile, upstream }: Admitted,
+  request: IncomingMessage,
+): Record<string, string> => {
+  const scope: Record<string, string> = {};
+  for (const source of profile.scope) {
+    const header = source.header.toLowerCase();
+    const text = header === "host" ? upstream.origin.replace(/^.*\//, "") : single(request, header);
+    scope[source.name ?? header] ||=
+      text === undefined ? "" : shortName(encodeURIComponent(scopeValue(source, text).toWellFormed()));
+  }
+  return scope;
+};

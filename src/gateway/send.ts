@@ -1,0 +1,74 @@
+/** One request of an effect to the provider, read to its end and classified. */
+import { messageOf } from "../core/message.ts";
+import type { Clock } from "../runtime/clock.ts";
+import type { Admitted } from "./admission.ts";
+import { type Classification, classify } from "./classify.ts";
+import type { Fields } from "./fields.ts";
+import { mayContainLinks, redirectsToItself } from "./links.ts";
+import type { RouteSettings } from "./profiles.ts";
+import { endToEnd } from "./request.ts";
+import { maxInspectedBytes, type PassedAnswer, type Received, receive } from "./response.ts";
+import { NoUpstream, type UpstreamRequest, type Upstreams } from "./upstream.ts";
+
+export interface Sent extends Classification {
+  isResend: boolean;
+  received?: Received;
+  failure?: unknown;
+}
+
+/** Whether the outcome of the effect is unknown after this send. */
+export const leavesUnknown = ({ end, conclusive, isResend }: Sent): boolean =>
+  end === "unknown" || (isResend && (end === "undone" || (end === "rejected" && !conclusive)));
+
+const streamingType = /^(?:audio\/|video\/|[^;]*(?:event-?stream|ndjson|jsonl|json-seq))/i;
+
+interface Sending {
+  admitted: Admitted;
+  route: RouteSettings;
+  isResend: boolean;
+  /** Called if the response goes to the caller before it is complete. */
+  pass: (answer: PassedAnswer) => void;
+}
+
+/** Never throws: a failure after the first byte was written is an unknown outcome. */
+export const sendOnce = async (
+  { upstreams, clock }: { upstreams: Upstreams; clock: Clock },
+  request: UpstreamRequest,
+  { admitted, route, isResend, pass }: Sending,
+): Promise<Sent> => {
+  try {
+    const answer = await upstreams.send(request);
+    const head = { status: answer.status, headers: endToEnd(answer.headers) };
+    const evaluate = (fields: Fields): Sent => ({
+      ...classify(route, head, fields, isResend),
+      ...(redirectsToItself(admitted, head) && { end: "undone" }),
+      isResend,
+    });
+    const maxStoredBytes = admitted.spec.bodyLimitKiB * 1024;
+    const needsBody =
+      mayContainLinks(admitted, head) ||
+      route.responses.some(({ status, body }) => body !== undefined && status.includes(head.status));
+    const received = await receive(
+      { ...head, body: answer.body },
+      {
+        maxStoredBytes: route.storeBody === false ? 0 : maxStoredBytes,
+        maxBufferedBytes: needsBody ? maxInspectedBytes : maxStoredBytes,
+        isStream:
+          head.status < 300 && (route.stream ?? streamingType.test(String(head.headers["content-type"]))),
+        storeHeaders: admitted.profile.storeHeaders,
+        id: route.id,
+        clock,
+        pass: (passed, fields) =>
+          leavesUnknown(evaluate(fields)) ? void passed.body.destroy() : pass(passed),
+      },
+    );
+    return { ...evaluate(received.fields), received };
+  } catch (failure) {
+    const end = failure instanceof NoUpstream && !failure.left ? "undone" : "unknown";
+    return { end, conclusive: false, isResend, failure };
+  }
+};
+
+/** What the ledger stores about a send. */
+export const storedAnswer = ({ received, failure }: Sent): unknown =>
+  received?.kept ?? { failure: messageOf(failure) };
