@@ -426,6 +426,27 @@ spec:
                         type: array
                         items:
                           type: string
+                      queue:
+                        description: The waiters in `names`. Replicas use this list to serve the longest waiter first.
+                        x-kubernetes-list-type: atomic
+                        maxItems: 5
+                        type: array
+                        items:
+                          type: object
+                          properties:
+                            id:
+                              type: string
+                              description: Hash of the waiter's holder identity.
+                            waitedMs:
+                              type: integer
+                              minimum: 0
+                              maximum: 2147483647
+                              description: Milliseconds waited at the time of the report.
+                              format: int32
+                          required:
+                            - id
+                            - waitedMs
+                          description: One waiter.
                       beat:
                         description: "Grows with each report: an entry that stands still belongs to a replica that is gone."
                         type: integer

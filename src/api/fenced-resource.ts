@@ -177,6 +177,24 @@ const status = z
                 description: `What people call those of them that come first, in order: up to ${waitersNamed}.`,
                 "x-kubernetes-list-type": "atomic",
               }),
+            queue: z
+              .array(
+                z
+                  .object({
+                    id: z.string().describe("Hash of the waiter's holder identity."),
+                    waitedMs: int32(0, 2_147_483_647).describe(
+                      "Milliseconds waited at the time of the report.",
+                    ),
+                  })
+                  .describe("One waiter."),
+              )
+              .max(waitersNamed)
+              .optional()
+              .meta({
+                description:
+                  "The waiters in `names`. Replicas use this list to serve the longest waiter first.",
+                "x-kubernetes-list-type": "atomic",
+              }),
             beat: int32(0, 2_147_483_647)
               .optional()
               .describe(

@@ -12,7 +12,7 @@ import { problemSchema } from "./problem.ts";
 import { attemptText, peopleText, resourceText, tokenCodec } from "./text.ts";
 
 /** Longest that an acquire waits for the resource in one call, in milliseconds. */
-const waitMaxMs = 30_000;
+export const waitMaxMs = 30_000;
 /** Most renewals in one call. */
 const renewalsMax = 64;
 /** Largest request body, in bytes. */
@@ -49,7 +49,7 @@ export const acquireRequest = request({
   waitMs: wholeNumber(0, waitMaxMs)
     .default(0)
     .describe(
-      `Milliseconds to wait while the resource is busy: 0 … ${waitMaxMs}, default 0. Ask again to wait longer.`,
+      `Milliseconds to wait while the resource is busy: 0 … ${waitMaxMs}, default 0. To wait longer, repeat the request with the same attempt. Send the time already waited in the \`Fenceline-Waited-Ms\` header to keep the queue position on any replica.`,
     ),
   label: peopleText
     .optional()
@@ -63,6 +63,11 @@ export const acquireAnswer = z.object({
   attempt: z.string().describe("The attempt, repeated."),
   holder: z.string().describe("`pod:<uid>/<attempt>` or `user:<hash>/<attempt>`: as the Lease names it."),
   ...term,
+  configuredDurationMs: ms
+    .optional()
+    .describe(
+      "The resource's lease duration. If less than half of it remains when this response arrives, renew before starting work.",
+    ),
   guarantee: z.enum(guarantees).describe("What the boundary makes true of this token."),
   advanced: z
     .boolean()

@@ -1,5 +1,6 @@
 /** Errors from acquiring a lease, and their exit codes. Rejected writes are in refusal.ts. */
 import { FencelineError } from "../core/error.ts";
+import { unreachableCause } from "../holder/wait.ts";
 import { HoldLost } from "../holder/lease.ts";
 import { fenceRefusal, StaleToken } from "./refusal.ts";
 
@@ -30,8 +31,8 @@ export class HoldRefused extends FencelineError {
 export class HoldUnreachable extends FencelineError {
   override readonly name = "HoldUnreachable";
   readonly code = "unreachable";
-  constructor(resource: string, detail: string) {
-    super(`the coordinator cannot be reached for ${resource}: ${detail}`);
+  constructor(resource: string, detail: string, problemCode?: string) {
+    super(`${unreachableCause(problemCode)} for ${resource}: ${detail}`);
   }
 }
 

@@ -114,7 +114,7 @@ const toAcquireError = (resource: string, end: NoGrant, signal: AbortSignal | un
     case "refused":
       return new HoldRefused(resource, end.code, end.detail);
     case "unreachable":
-      return new HoldUnreachable(resource, end.detail);
+      return new HoldUnreachable(resource, end.detail, end.code);
     case "given_up":
       return signal?.reason;
   }

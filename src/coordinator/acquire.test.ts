@@ -18,6 +18,7 @@ describe("acquire", () => {
     expect(await one.acquire(a)).toEqual({
       outcome: "granted",
       holder: "pod:a/a-1",
+      configuredDurationMs: 15_000,
       token: 1n,
       leaseDurationMs: 15_000,
       renewAfterMs: 5_000,
@@ -207,13 +208,49 @@ describe("waiting", () => {
     await world.settle();
     expect(one.coordinator.waiting(world.orders)).toBe(1);
     expect(await world.within(first, 2_000)).toMatchObject({ code: "busy" });
-    await world.clock.advance(4_900);
-    expect(one.coordinator.waiting(world.orders)).toBe(1);
-    expect(await one.acquire(c)).toMatchObject({ extras: { aheadOnThisReplica: 1 } });
-    const again = one.acquire(b, { waitMs: 50 });
-    expect(await world.within(again, 100)).toMatchObject({ extras: { aheadOnThisReplica: 0 } });
-    await world.clock.advance(5_000);
     expect(one.coordinator.waiting(world.orders)).toBe(0);
+    void one.acquire(c, { waitMs: 30_000 });
+    await world.clock.advance(4_900);
+    const again = one.acquire(b, { waitMs: 2_000 });
+    await one.release(a, 1n);
+    expect(await world.within(again, 0)).toMatchObject({ outcome: "granted", token: 2n });
+  });
+
+  it.each([
+    { returns: true, winner: "pod:b/b-1" },
+    { returns: false, winner: "pod:c/c-1" },
+  ])(
+    "a release between two long polls goes to $winner if the first waiter returns: $returns",
+    async ({ returns, winner }) => {
+      const { world, one } = await start();
+      await one.acquire(a);
+      const poll = one.acquire(b, { waitMs: 30_000 });
+      for (let renewal = 0; renewal < 3; renewal += 1) {
+        await world.clock.advance(10_000);
+        await one.renew(a, 1n);
+      }
+      expect(await poll).toMatchObject({ code: "busy" });
+      await one.release(a, 1n);
+      void one.acquire(c);
+      await world.clock.advance(400);
+      if (returns) void one.acquire(b, { waitMs: 30_000 });
+      await world.settle();
+      await world.clock.advance(100);
+      expect((await world.lease()).view.holder).toBe(winner);
+    },
+  );
+
+  it("callers that timed out or disconnected do not count against the limits", async () => {
+    const { world, one } = await start();
+    await one.acquire(a);
+    for (let attempt = 0; attempt < 40; attempt += 1) {
+      const gone = new AbortController();
+      const poll = one.acquire(caller("b", String(attempt)), { waitMs: 50, signal: gone.signal });
+      if (attempt % 2 === 0) gone.abort();
+      expect(await world.within(poll, 50)).toMatchObject({ code: "busy" });
+    }
+    await one.release(a, 1n);
+    expect(await one.acquire(b)).toMatchObject({ outcome: "granted" });
   });
 
   it("whoever has the right already does not stand in line for it", async () => {
@@ -246,18 +283,30 @@ describe("waiting", () => {
     await world.declare();
     const one = await world.replica("one", { limits: { perResource: 4, perIdentity: 2, total: 100 } });
     await one.acquire(a);
-    const enter = (name: string, attempt: string) =>
-      world.within(one.acquire(caller(name, attempt), { waitMs: 50 }), 100);
-    expect(await enter("b", "1")).toMatchObject({ code: "busy" });
-    expect(await enter("b", "2")).toMatchObject({ code: "busy" });
-    expect(await enter("b", "3")).toMatchObject({ code: "overloaded", extras: { retryAfterMs: 5_000 } });
-    expect(await enter("b", "2")).toMatchObject({ code: "busy" });
-    expect(await enter("c", "1")).toMatchObject({ code: "busy" });
-    expect(await enter("c", "2")).toMatchObject({ code: "busy" });
-    expect(await enter("d", "1")).toMatchObject({ code: "overloaded" });
+    const callers = [
+      b,
+      caller("b", "2"),
+      caller("b", "3"),
+      caller("b", "2"),
+      c,
+      caller("c", "2"),
+      caller("d"),
+    ];
+    const polls = Promise.all(callers.map((who) => one.acquire(who, { waitMs: 50 })));
+    const busy = { code: "busy" };
+    const overloaded = { code: "overloaded", extras: { retryAfterMs: 5_000 } };
+    expect(await world.within(polls, 100)).toMatchObject([
+      busy,
+      busy,
+      overloaded,
+      busy,
+      busy,
+      busy,
+      overloaded,
+    ]);
   });
 
-  it("a caller that went away is granted nothing, and its place in the queue is not kept for long", async () => {
+  it("a caller that went away is granted nothing, and delays no other", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const gone = new AbortController();
@@ -267,7 +316,7 @@ describe("waiting", () => {
     gone.abort();
     expect(await world.within(second, 100)).toMatchObject({ code: "busy" });
     await one.release(a, 1n);
-    expect(await world.within(third, 5_100)).toMatchObject({ outcome: "granted", token: 2n });
+    expect(await world.within(third, 0)).toMatchObject({ outcome: "granted", token: 2n });
   });
 
   it("when the replica drains, waiters are sent elsewhere at once, and renewals go on", async () => {

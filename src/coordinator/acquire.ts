@@ -107,6 +107,8 @@ const takeOrWait = async (
         condition: "Ready/Suspended",
       }),
     );
+  const yielded = acquisition.yieldUntil(until);
+  if (yielded !== undefined) return { step: "yield", until: yielded };
   const bound = await resolveBoundary(deps, acquisition, view);
   if ("outcome" in bound) return done(bound);
   return commitGrant(deps, { ...acquisition, ...bound }, known, until);

@@ -184,6 +184,7 @@ const answer = async (
     token: grantedToken(view),
     leaseDurationMs: term * 1000,
     renewAfterMs: renewAfterMs(term, resource),
+    configuredDurationMs: resource.durationSeconds * 1000,
     guarantee: resource.guarantee,
     advanced,
     openEffects: effects?.open,

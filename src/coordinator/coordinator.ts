@@ -5,6 +5,7 @@
  * once, and answers only after the boundary knows the token. What a replica remembers (leases, waiters) makes it fast and
  * fair; nothing that it remembers makes it right.
  */
+import { waitMaxMs } from "../api/http.ts";
 import { type HolderNote, holderId } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { after, elapsed } from "../core/time.ts";
@@ -20,10 +21,12 @@ import {
   type Renewed,
   unknownResource,
 } from "./responses.ts";
+import { blockedBy } from "./blocked-by.ts";
 import type { CoordinatorDeps } from "./deps.ts";
+import type { PeerWaiters } from "./peer-waiters.ts";
 import { force, release, renew } from "./renew-release.ts";
 import { draining, makeTurns } from "./turns.ts";
-import { makeWaitQueues, type WaitLimits } from "./wait-queue.ts";
+import { makeWaitQueues, type WaitLimits, type WaitListener } from "./wait-queue.ts";
 
 export interface AcquireCall {
   resource: ResourceName;
@@ -31,6 +34,8 @@ export interface AcquireCall {
   note: HolderNote | undefined;
   /** Milliseconds that the caller is ready to wait. */
   waitMs: number;
+  /** Milliseconds that the attempt has waited before this request, on any replica. */
+  waitedMs?: number;
 }
 
 /** Every call answers with a value, also when something is away: the code says what the caller can do. */
@@ -49,10 +54,11 @@ export interface Coordinator {
 
 export interface CoordinatorOptions {
   limits?: WaitLimits;
-  /** Hears how many wait for `namespace/name` on this replica, and who comes first, whenever that changes. */
-  onWaiting?: (resource: string, waiting: number, first: readonly string[]) => void;
+  /** Omit when there is only one replica. */
+  peers?: PeerWaiters;
+  onWaiting?: WaitListener;
   /** Hears of a call that begins to wait, and again whenever somebody else has the resource meanwhile. */
-  onWait?: (call: AcquireCall) => void;
+  onWait?: (call: AcquireCall, blockedBy: string) => void;
 }
 
 /** What people call whoever asks. */
@@ -78,7 +84,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
     return found?.deleted ? undefined : found;
   };
 
-  const takeTurns = makeTurns(deps, { waiters, find, stopping: stop.signal });
+  const takeTurns = makeTurns(deps, { waiters, peers: options.peers, find, stopping: stop.signal });
 
   const acquire = async (call: AcquireCall, gone: AbortSignal): Promise<Granted | Refusal> => {
     if (stop.signal.aborted) return draining();
@@ -86,17 +92,24 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
     const { resource, note } = call;
     const me = holderId(call.caller.identity, call.caller.attempt);
     const signal = AbortSignal.any([gone, stop.signal]);
-    const ticket = waiters.join(keyOf(resource), me, call.caller.identity, callerName(call));
+    const ticket = waiters.join(keyOf(resource), {
+      me,
+      identity: call.caller.identity,
+      name: callerName(call),
+      since: after(clock.mono(), -(call.waitedMs ?? 0)),
+    });
     if (ticket === undefined)
       return refuse("overloaded", `too many attempts wait for ${keyOf(resource)}: come back later`, {
         retryAfterMs: 5000,
       });
     try {
       const answer = await takeTurns({ resource, me, note, signal }, ticket, deadline, () =>
-        options.onWait?.(call),
+        options.onWait?.(call, blockedBy(deps.cache.get(resource), resources.cached(resource), clock)),
       );
       // Only who waits keeps a place: a single question leaves nothing behind.
       if (answer.outcome !== "refused" || answer.code !== "busy" || call.waitMs === 0) ticket.leave();
+      // A shorter poll is normally the end of the caller's timeout.
+      else if (call.waitMs >= waitMaxMs && !gone.aborted) ticket.reserve();
       return answer;
     } finally {
       ticket.pause();

@@ -1,6 +1,7 @@
 import type { Boundaries } from "../boundary/access.ts";
 import type { HolderId, HolderNote } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
+import type { MonoTime } from "../core/time.ts";
 import type { Leases, ResourceName } from "../kube/leases.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import type { Metrics } from "../runtime/metrics.ts";
@@ -32,4 +33,6 @@ export interface Acquisition {
   note: HolderNote | undefined;
   /** The caller went away: nothing more is committed for it. */
   signal: AbortSignal;
+  /** Until when earlier waiters have priority for a resource that became free at `freeSince`; undefined if none has. */
+  yieldUntil: (freeSince: MonoTime) => MonoTime | undefined;
 }

@@ -1,19 +1,25 @@
 /** The coordinator's HTTP routes: authenticate, authorize, check the body, call the coordinator, answer. */
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
+import { waitedHeader } from "../api/headers.ts";
 import * as api from "../api/http.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import { nameText, namespaceText, parse } from "../api/text.ts";
-import type { ResourceName } from "../kube/leases.ts";
+import { holderId } from "../core/lease.ts";
+import type { Token } from "../core/token.ts";
+import { keyOf, type ResourceName } from "../kube/leases.ts";
 import { goneSignal, type HttpsApp, ProblemError } from "../runtime/http/server.ts";
-import type { Granted, Refusal, Released, Renewed } from "./responses.ts";
+import type { Logger } from "../runtime/logger.ts";
+import { logOutcome, type LoggedRequest } from "./request-log.ts";
+import type { Caller, Granted, Refusal, Released, Renewed } from "./responses.ts";
 import { type Auth, callerOf, type Principal } from "./auth.ts";
 import type { Coordinator } from "./coordinator.ts";
 
 export interface ApiDeps {
   coordinator: Coordinator;
   auth: Auth;
+  log: Logger;
   /** What is known of a resource now; undefined where there is none. */
   state: (resource: ResourceName) => Promise<api.StateAnswer | undefined>;
   /** Hears why somebody was not granted a resource. */
@@ -54,17 +60,48 @@ export const nameIn = (request: FastifyRequest): ResourceName => {
   return { namespace: String(namespace), name: String(name) };
 };
 
+const waitedMsOf = (request: FastifyRequest): number => {
+  const text = String(request.headers[waitedHeader] ?? 0);
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  const detail = `the ${waitedHeader} header is invalid: send a whole number of milliseconds`;
+  throw new ProblemError(problem("invalid_request", detail, { field: waitedHeader }));
+};
+
+const logFields = (
+  request: FastifyRequest,
+  operation: LoggedRequest["operation"],
+  resource: ResourceName,
+  caller?: Caller,
+  token?: Token,
+): LoggedRequest => ({
+  operation,
+  resource: keyOf(resource),
+  holder: caller && holderId(caller.identity, caller.attempt),
+  token,
+  traceId: request.id,
+});
+
 /** Adds the routes of the API to `app`. */
-export const addRoutes = (app: HttpsApp, { coordinator, auth, state, onRefused }: ApiDeps): void => {
+export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefused }: ApiDeps): void => {
   const allowed = async (request: FastifyRequest, verb: Verb | "get") => {
     const who = await callerOf(auth, request);
     const resource = nameIn(request);
     const refused = await auth.authorize(who, verb, resource);
     if (refused !== undefined) {
+      log.info(
+        { resource: keyOf(resource), user: who.user.username, code: refused.code, traceId: request.id },
+        "access denied",
+      );
       if (verb === "acquire") onRefused(who, resource, refused);
       throw new ProblemError(refused);
     }
     return { who, resource };
+  };
+
+  const renew = async (request: FastifyRequest, resource: ResourceName, caller: Caller, token: Token) => {
+    const answer = await coordinator.renew(resource, caller, token);
+    logOutcome(log, logFields(request, "renew", resource, caller, token), answer);
+    return answer;
   };
 
   const path = api.paths.resource(":namespace", ":name");
@@ -73,15 +110,18 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, state, onRefused }
     const gone = goneSignal(reply);
     const { who, resource } = await allowed(request, "acquire");
     const { attempt, waitMs, label } = bodyOf(api.acquireRequest, request);
+    const caller = { identity: who.identity, attempt };
     const answer = await coordinator.acquire(
       {
         resource,
-        caller: { identity: who.identity, attempt },
+        caller,
         note: who.pod === undefined && label === undefined ? undefined : { pod: who.pod, label },
         waitMs,
+        waitedMs: waitedMsOf(request),
       },
       gone,
     );
+    logOutcome(log, logFields(request, "acquire", resource, caller), answer);
     if (answer.outcome === "refused") onRefused(who, resource, problemOf(answer));
     const granted = answered<Granted>(answer);
     return api.acquireAnswer.encode({
@@ -90,6 +130,7 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, state, onRefused }
       token: granted.token,
       holder: granted.holder,
       ...termOf(granted),
+      configuredDurationMs: granted.configuredDurationMs,
       guarantee: granted.guarantee,
       advanced: granted.advanced,
       openEffects: granted.openEffects,
@@ -100,16 +141,17 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, state, onRefused }
     const { who, resource } = await allowed(request, "acquire");
     const { attempt, token } = bodyOf(api.renewRequest, request);
     return termOf(
-      answered<Renewed>(await coordinator.renew(resource, { identity: who.identity, attempt }, token)),
+      answered<Renewed>(await renew(request, resource, { identity: who.identity, attempt }, token)),
     );
   });
 
   app.post(`${path}/release`, async (request) => {
     const { who, resource } = await allowed(request, "acquire");
     const { attempt, token } = bodyOf(api.releaseRequest, request);
-    const released = answered<Released>(
-      await coordinator.release(resource, { identity: who.identity, attempt }, token),
-    );
+    const caller = { identity: who.identity, attempt };
+    const answer = await coordinator.release(resource, caller, token);
+    logOutcome(log, logFields(request, "release", resource, caller, token), answer);
+    const released = answered<Released>(answer);
     return released.outcome === "released"
       ? { released: true }
       : { released: false, reason: lossReasonOf(released.reason) };
@@ -119,6 +161,8 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, state, onRefused }
     const { who, resource } = await allowed(request, "force");
     const { reason } = bodyOf(api.forceReleaseRequest, request);
     const forced = await coordinator.force(resource, who.user.username, reason);
+    const taken = forced.outcome === "released" && { holder: forced.holder, token: forced.token };
+    logOutcome(log, { ...logFields(request, "force-release", resource), ...taken }, forced);
     if (forced.outcome === "refused") throw new ProblemError(problemOf(forced));
     if (forced.outcome === "unchanged") return { released: false };
     const { holder, holderName, token } = forced;
@@ -143,7 +187,7 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, state, onRefused }
       const resource = { namespace, name };
       const refused = await auth.authorize(who, "acquire", resource);
       if (refused !== undefined) return { resource: key, attempt, problem: refused };
-      const answer = await coordinator.renew(resource, { identity: who.identity, attempt }, token);
+      const answer = await renew(request, resource, { identity: who.identity, attempt }, token);
       return answer.outcome === "refused"
         ? { resource: key, attempt, problem: problemOf(answer) }
         : { resource: key, attempt, renewed: termOf(answer) };

@@ -1,5 +1,5 @@
 import type { ProblemCode, ProblemExtras } from "../api/problem.ts";
-import { grantedToken, type HolderId, type LeaseView } from "../core/lease.ts";
+import type { HolderId, LeaseView } from "../core/lease.ts";
 import type { Guarantee } from "../core/resource.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
@@ -40,6 +40,8 @@ export interface Granted {
   token: Token;
   leaseDurationMs: number;
   renewAfterMs: number;
+  /** The duration that a renewal grants. The first one can be shorter. */
+  configuredDurationMs: number;
   guarantee: Guarantee;
   /** The boundary refuses every lower token from now on. */
   advanced: boolean;
@@ -65,21 +67,13 @@ export interface Caller {
 /** A holder as people know him. */
 export const nameOf = ({ holder, note }: LeaseView): string | undefined => note?.label ?? note?.pod ?? holder;
 
-/** Why a resource cannot be had right now: who has it, and since when, as far as that is known. */
-export const blockedBy = (lease: FencedLease | undefined): string => {
-  if (lease?.view.holder === undefined)
-    return lease?.view.unclean
-      ? "it was taken away from its last holder, whose work may still run: one lease duration has to pass first"
-      : "it is about to be granted to another attempt, or is not free yet";
-  const since = lease.object.spec.acquireTime?.replace(/\.\d+(?=Z$)/, "");
-  return `${nameOf(lease.view)} (token ${grantedToken(lease.view)}) has it${since === undefined ? "" : ` since ${since}`}`;
-};
-
 /** What one try to acquire comes to. */
 export type AcquireStep =
   | { step: "done"; answer: Granted | Refusal }
   /** Somebody has it, at the longest until `until`. */
   | { step: "wait"; until: MonoTime }
+  /** The resource is free, but an earlier waiter has priority until `until`. */
+  | { step: "yield"; until: MonoTime }
   /** The Lease moved under us; what was chosen is thrown away. */
   | { step: "again" }
   /** The caller, or this replica, went away; nothing was committed. */

@@ -2,15 +2,23 @@
 import { claim } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { after, elapsed, type MonoTime } from "../core/time.ts";
-import { type FencedLease, keyOf, type ResourceName } from "../kube/leases.ts";
+import { keyOf, type ResourceName } from "../kube/leases.ts";
 import { tryAcquire } from "./acquire.ts";
-import { blockedBy, type Granted, nameOf, type Refusal, refuse, unknownResource } from "./responses.ts";
+import { blockedBy } from "./blocked-by.ts";
+import { type Granted, nameOf, type Refusal, refuse, unknownResource } from "./responses.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
 import { readFresh, retryJitterMs } from "./lease-cache.ts";
+import type { PeerWaiters } from "./peer-waiters.ts";
 import type { Ticket, WaitQueues } from "./wait-queue.ts";
 
 /** After a write conflict: how long to wait for the watch to show the new Lease before it is read. */
 const watchLagMs = 250;
+
+/**
+ * How long a free resource is left to an earlier waiter that is on another replica or between two polls. It counts from
+ * when the resource became free, so the delays of several departed waiters do not add up.
+ */
+const maxYieldMs = 500;
 
 export const draining = (): Refusal =>
   refuse("not_ready", "this replica is shutting down: ask another one", {
@@ -18,13 +26,19 @@ export const draining = (): Refusal =>
     retryAfterMs: 0,
   });
 
-const busy = (ticket: Ticket, known: FencedLease | undefined): Refusal =>
-  refuse("busy", `${blockedBy(known)}; wait, or ask again`, {
-    holder: known?.view.holder,
-    holderName: known && nameOf(known.view),
+const busy = (
+  { cache, resources, clock }: CoordinatorDeps,
+  resource: ResourceName,
+  ticket: Ticket,
+): Refusal => {
+  const known = cache.get(resource);
+  return refuse("busy", `${blockedBy(known, resources.cached(resource), clock)}; wait, or ask again`, {
+    holder: known?.lease.view.holder,
+    holderName: known && nameOf(known.lease.view),
     aheadOnThisReplica: ticket.ahead(),
     retryAfterMs: 1000,
   });
+};
 
 /** Whether something changed since the last look, and whom to wake when it does. */
 interface ChangeSignal {
@@ -33,7 +47,8 @@ interface ChangeSignal {
 }
 
 interface TurnDeps {
-  waiters: Pick<WaitQueues, "onChange">;
+  waiters: Pick<WaitQueues, "onChange" | "report">;
+  peers: PeerWaiters | undefined;
   /** The resource, or undefined where there is none. */
   find: (name: ResourceName) => Promise<ResourceSpec | undefined>;
   /** Aborted when nothing is granted any more. */
@@ -41,7 +56,7 @@ interface TurnDeps {
 }
 
 /** `onWait` is called when the wait begins, and whenever somebody else has the resource meanwhile. */
-export const makeTurns = (deps: CoordinatorDeps, { waiters, find, stopping }: TurnDeps) => {
+export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stopping }: TurnDeps) => {
   const { cache, clock, random } = deps;
 
   /** Waits until something about the resource changed, `until` came, or the caller or this replica stops. */
@@ -61,13 +76,28 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, find, stopping }: Tu
     change.wake = undefined;
   };
 
+  const yieldFor =
+    (resource: ResourceName, ticket: Ticket): Acquisition["yieldUntil"] =>
+    (freeSince) => {
+      const key = keyOf(resource);
+      // Without a watch the Lease always counts as just seen, so the yield would never end.
+      if (!cache.isSynced(resource)) return undefined;
+      if (!ticket.isBehindReservation() && !peers?.hasEarlier(key, ticket.waiter)) return undefined;
+      const until = after(freeSince, maxYieldMs);
+      if (clock.mono() < until) return until;
+      ticket.cancelReservations();
+      peers?.skipEarlier(key, ticket.waiter);
+      return undefined;
+    };
+
   return async (
-    asked: Omit<Acquisition, "resource"> & { resource: ResourceName },
+    asked: Omit<Acquisition, "resource" | "yieldUntil"> & { resource: ResourceName },
     ticket: Ticket,
     deadline: MonoTime,
     onWait: () => void,
   ): Promise<Granted | Refusal> => {
     const { resource, signal } = asked;
+    const yieldUntil = yieldFor(resource, ticket);
     // Who has it already does not stand in line behind those who wait for it.
     const isNext = () =>
       ticket.ahead() === 0 || claim(cache.get(resource)?.lease.view, asked.me).kind === "mine";
@@ -87,8 +117,13 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, find, stopping }: Tu
           // A wait is long enough for another spec: suspended, deleted, a higher floor.
           const spec = await find(resource);
           if (spec === undefined) return unknownResource(keyOf(resource));
-          const step = await tryAcquire(deps, { ...asked, resource: spec });
+          const step = await tryAcquire(deps, { ...asked, resource: spec, yieldUntil });
           if (step.step === "done") return step.answer;
+          // A yield may outlast the deadline: if the earlier waiter has left, `busy` would be wrong.
+          if (step.step === "yield" && !signal.aborted && elapsed(deadline, clock.mono()) < 2 * maxYieldMs) {
+            await waitForChange(step.until, signal, change);
+            continue;
+          }
           if (step.step === "again") {
             conflicts += 1;
             const moved = after(clock.mono(), conflicts === 1 ? watchLagMs : retryJitterMs(random));
@@ -101,10 +136,12 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, find, stopping }: Tu
           }
         }
         if (stopping.aborted) return draining();
-        const lease = cache.get(resource)?.lease;
-        if (signal.aborted || clock.mono() >= deadline) return busy(ticket, lease);
-        const has = lease?.view.holder ?? "nobody yet";
+        if (signal.aborted || clock.mono() >= deadline) return busy(deps, resource, ticket);
+        const has = cache.get(resource)?.lease.view.holder ?? "nobody yet";
         if (has !== announced) onWait();
+        // The replica that overtook this waiter ignores it until it is reported again.
+        if (announced !== undefined && has !== announced && ticket.ahead() === 0)
+          waiters.report(keyOf(resource));
         announced = has;
         await waitForChange(until, signal, change);
       }

@@ -3,22 +3,18 @@ import type { FencedResource } from "../api/fenced-resource.ts";
 import { apiVersion } from "../api/names.ts";
 import type { EventRecorder } from "../kube/events.ts";
 import type { ResourceName } from "../kube/leases.ts";
-import { blockedBy } from "./responses.ts";
-import type { LeaseCache } from "./lease-cache.ts";
 import { type AcquireCall, callerName } from "./coordinator.ts";
 
 /** Records an event on the resource, and on the pod that waits. */
 export const makeWaitingEvents =
   ({
-    cache,
     events,
     resources,
   }: {
-    cache: LeaseCache;
     events: Pick<EventRecorder, "record">;
     resources: { get(ref: ResourceName): FencedResource | undefined };
   }) =>
-  (call: AcquireCall): void => {
+  (call: AcquireCall, blockedBy: string): void => {
     const { resource, caller, note } = call;
     const { namespace, name } = resource;
     const [kind, uid] = caller.identity.split(":");
@@ -33,6 +29,6 @@ export const makeWaitingEvents =
       },
       pod: pod === undefined ? undefined : { apiVersion: "v1", kind: "Pod", namespace, name: pod, uid },
       reason: "Waiting",
-      note: `${callerName(call)} waits for ${namespace}/${name}: ${blockedBy(cache.get(resource)?.lease)}`,
+      note: `${callerName(call)} waits for ${namespace}/${name}: ${blockedBy}`,
     });
   };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { makeFakeClock } from "../../test/support/clock.ts";
-import type { HolderId } from "../core/lease.ts";
+import { monoTime } from "../core/time.ts";
 import { makeWaitQueues, waitLimits } from "./wait-queue.ts";
 
 const start = (limits = waitLimits) => {
@@ -8,7 +8,7 @@ const start = (limits = waitLimits) => {
   const told: string[] = [];
   const waiters = makeWaitQueues(clock, (resource, waiting) => told.push(`${resource} ${waiting}`), limits);
   const join = (name: string, resource = "shop/orders") =>
-    waiters.join(resource, `pod:${name}/1` as HolderId, `pod:${name}`);
+    waiters.join(resource, { me: `pod:${name}/1`, identity: `pod:${name}`, name, since: clock.mono() });
   const seat = (name: string, resource?: string) => {
     const place = join(name, resource);
     if (place === undefined) throw new Error("no seat");
@@ -35,14 +35,14 @@ describe("a queue", () => {
     const b = seat("b");
     first.pause();
     await clock.advance(4_999);
-    expect(b.ahead()).toBe(1);
+    expect(b.ahead()).toBe(0);
     const again = seat("a");
     expect(again.ahead()).toBe(0);
     await clock.advance(60_000);
     expect(b.ahead()).toBe(1);
     again.pause();
     await clock.advance(5_000);
-    expect(b.ahead()).toBe(0);
+    expect(seat("a").ahead()).toBe(1);
   });
 
   it("keeps a place while any poll uses it", async () => {
@@ -88,7 +88,7 @@ describe("a queue", () => {
     a.leave();
     b.pause();
     await clock.advance(5_000);
-    expect(rings).toBe(4);
+    expect(rings).toBe(5);
     expect(told).toEqual(["shop/orders 1", "shop/orders 2", "shop/orders 1", "shop/orders 0"]);
     expect([waiters.total(), clock.pending()]).toEqual([0, 0]);
     quiet();
@@ -99,7 +99,9 @@ describe("limits", () => {
   it("hold per resource, per identity and in all; a place that is there already stays open", () => {
     const { join, waiters } = start({ perResource: 2, perIdentity: 1, total: 3 });
     expect(join("a")).toBeDefined();
-    expect(waiters.join("shop/orders", "pod:a/2", "pod:a")).toBeUndefined();
+    expect(
+      waiters.join("shop/orders", { me: "pod:a/2", identity: "pod:a", name: "a", since: monoTime(0) }),
+    ).toBeUndefined();
     expect(join("b")).toBeDefined();
     expect(join("c")).toBeUndefined();
     expect(join("b")).toBeDefined();

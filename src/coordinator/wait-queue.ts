@@ -1,130 +1,180 @@
+/**
+ * The waiters of this replica, per resource, ordered by when they began to wait.
+ *
+ * | entry | when | effect on later waiters | counted |
+ * | --- | --- | --- | --- |
+ * | polling | a request is open | they wait | yes |
+ * | reserved | a full-length poll just ended, so another is expected | they yield briefly (turns.ts) | yes |
+ * | idle | the caller timed out or disconnected | none; it regains its position if it returns | no |
+ */
 import { EventEmitter } from "node:events";
 import { waitersNamed } from "../api/fenced-resource.ts";
 import type { HolderId } from "../core/lease.ts";
+import type { MonoTime } from "../core/time.ts";
 import type { Clock } from "../runtime/clock.ts";
 
-/** How many may wait at once. */
+/** Limits on open requests. An entry without one is evicted to make room. */
 export interface WaitLimits {
   perResource: number;
-  /** Of one identity, for one resource. */
+  /** Per identity and resource. */
   perIdentity: number;
-  /** Entries with an open request. Those between two long polls do not count: one caller could keep thousands. */
   total: number;
 }
 
 export const waitLimits: WaitLimits = { perResource: 256, perIdentity: 16, total: 10_000 };
 
-/** How long an entry is kept for its attempt between two long polls. */
+/** How long an entry without a request keeps its position. */
 const entryKeptMs = 5_000;
 
-interface QueueEntry {
+/** Long enough for another replica to report the waiter, if the next poll goes there. */
+const reservedMs = 2_000;
+
+export interface Waiter {
   me: HolderId;
   identity: string;
-  /** What people call it. */
+  /** Display name. */
   name: string;
-  /** Open long polls of this attempt; at 0 the entry is kept for {@link entryKeptMs}. */
+  /** When it began to wait, on any replica. */
+  since: MonoTime;
+}
+
+interface QueueEntry extends Waiter {
+  /** Open requests of this attempt. */
   polls: number;
-  /** One of them left for good: the entry is removed when the last one ends. */
+  reserved: boolean;
+  /** Remove the entry when its last request ends. */
   over: boolean;
   cancelExpiry: (() => void) | undefined;
 }
 
-/** One poll's place in the queue of one resource. */
+/** One request's position in a queue. Only the first call of `leave`, `pause` or `reserve` has an effect. */
 export interface Ticket {
-  /** How many attempts on this replica come first. */
+  waiter: Waiter;
+  /** The number of earlier waiters with an open request. */
   ahead(): number;
-  /** Leaves for good: granted, or refused for a reason that waiting does not change. */
+  /** Whether an earlier waiter is between two polls. */
+  isBehindReservation(): boolean;
+  /** Makes earlier reserved entries idle: they missed their turn. */
+  cancelReservations(): void;
+  /** Ends the request and removes the entry. */
   leave(): void;
-  /** Leaves the poll; the entry stays for a while, unless another poll left it for good. */
+  /** Ends the request and leaves the entry idle. */
   pause(): void;
+  /** Ends the request and leaves the entry reserved. */
+  reserve(): void;
 }
 
-/**
- * Who waits for what on this replica: first in, first out per resource. Over replicas there is no order; only the head
- * of each queue tries the compare-and-set.
- */
 export interface WaitQueues {
-  /** An entry at the end, or the attempt's own where it has one. Undefined: too many wait. */
-  join(resource: string, me: HolderId, identity: string, name?: string): Ticket | undefined;
-  /** Attempts that wait for the resource on this replica. */
+  /** Adds a request to the attempt's entry, creating it if needed. Returns undefined at a limit. */
+  join(resource: string, waiter: Waiter): Ticket | undefined;
+  /** Calls the listener although the number of waiters has not changed. */
+  report(resource: string): void;
   count(resource: string): number;
   total(): number;
-  /** Calls `wake` whenever the queue of the resource changed. Returns what ends it. */
+  /** Calls `wake` when the resource's queue changes. Returns a function that unsubscribes. */
   onChange(resource: string, wake: () => void): () => void;
 }
 
-/** `counted` hears how many wait for a resource, and what the first of them are called, whenever that changed. */
+/** Receives the number of waiters for `namespace/name`, and the first few of them, when the number changes. */
+export type WaitListener = (resource: string, waiting: number, first: readonly Waiter[]) => void;
+
 export const makeWaitQueues = (
   clock: Clock,
-  counted: (resource: string, waiting: number, first: readonly string[]) => void,
+  onCount: WaitListener,
   limits: WaitLimits = waitLimits,
 ): WaitQueues => {
   const queues = new Map<string, QueueEntry[]>();
+  const counts = new Map<string, number>();
   const changes = new EventEmitter().setMaxListeners(0);
   let total = 0;
-  let occupied = 0;
+  let polling = 0;
+
+  const liveEntries = (resource: string) =>
+    (queues.get(resource) ?? []).filter(({ polls, reserved }) => polls > 0 || reserved);
+
+  const report = (resource: string, live = liveEntries(resource)) =>
+    onCount(resource, live.length, live.slice(0, waitersNamed));
 
   const changed = (resource: string) => {
     changes.emit(resource);
-    const queue = queues.get(resource) ?? [];
-    const first = queue.slice(0, waitersNamed).map(({ name }) => name);
-    counted(resource, queue.length, first);
+    const live = liveEntries(resource);
+    const added = live.length - (counts.get(resource) ?? 0);
+    if (added === 0) return;
+    total += added;
+    if (live.length === 0) counts.delete(resource);
+    else counts.set(resource, live.length);
+    report(resource, live);
   };
 
-  /** Once for each entry: when its last poll leaves for good, or when nobody came back to it. */
   const remove = (resource: string, queue: QueueEntry[], entry: QueueEntry) => {
     entry.cancelExpiry?.();
     queue.splice(queue.indexOf(entry), 1);
-    total -= 1;
     if (queue.length === 0) queues.delete(resource);
     changed(resource);
   };
 
-  const keep = (resource: string, queue: QueueEntry[], entry: QueueEntry) => {
-    entry.cancelExpiry = clock.timer(entryKeptMs, () => {
-      remove(resource, queue, entry);
-    });
+  const keep = (resource: string, queue: QueueEntry[], entry: QueueEntry, reserved: boolean) => {
+    entry.cancelExpiry?.();
+    entry.reserved = reserved;
+    entry.cancelExpiry = reserved
+      ? clock.timer(reservedMs, () => keep(resource, queue, entry, false))
+      : clock.timer(entryKeptMs, () => remove(resource, queue, entry));
+    changed(resource);
+  };
+
+  const insert = (resource: string, queue: QueueEntry[], waiter: Waiter): QueueEntry | undefined => {
+    const makeRoom = (entries: readonly QueueEntry[], limit: number): boolean => {
+      if (entries.length < limit) return true;
+      const evicted = entries.findLast(({ polls }) => polls === 0);
+      if (evicted !== undefined) remove(resource, queue, evicted);
+      return evicted !== undefined;
+    };
+    const own = queue.filter(({ identity }) => identity === waiter.identity);
+    if (polling >= limits.total || !makeRoom(own, limits.perIdentity) || !makeRoom(queue, limits.perResource))
+      return undefined;
+    const entry = { ...waiter, polls: 0, reserved: false, over: false, cancelExpiry: undefined };
+    queue.splice(queue.findLastIndex(({ since }) => since <= waiter.since) + 1, 0, entry);
+    queues.set(resource, queue);
+    return entry;
   };
 
   return {
-    join(resource, me, identity, name = identity) {
+    join(resource, waiter) {
       const queue = queues.get(resource) ?? [];
-      let entry = queue.find((other) => other.me === me);
-      if (entry === undefined) {
-        const own = queue.filter((other) => other.identity === identity).length;
-        if (queue.length >= limits.perResource || own >= limits.perIdentity || occupied >= limits.total)
-          return undefined;
-        entry = { me, identity, name, polls: 0, over: false, cancelExpiry: undefined };
-        queue.push(entry);
-        queues.set(resource, queue);
-        total += 1;
-        changed(resource);
-      }
-      const mine = entry;
-      mine.cancelExpiry?.();
-      mine.over = false;
-      mine.polls += 1;
-      if (mine.polls === 1) occupied += 1;
+      const entry = queue.find(({ me }) => me === waiter.me) ?? insert(resource, queue, waiter);
+      if (entry === undefined) return undefined;
+      entry.cancelExpiry?.();
+      entry.over = false;
+      entry.reserved = false;
+      entry.polls += 1;
+      if (entry.polls === 1) polling += 1;
+      changed(resource);
       let attached = true;
-      const detach = () => {
+      const detach = (next: "removed" | "idle" | "reserved") => () => {
         if (!attached) return;
         attached = false;
-        mine.polls -= 1;
-        if (mine.polls > 0) return;
-        occupied -= 1;
-        if (mine.over) remove(resource, queue, mine);
-        else keep(resource, queue, mine);
+        entry.over ||= next === "removed";
+        entry.polls -= 1;
+        if (entry.polls > 0) return;
+        polling -= 1;
+        if (entry.over) remove(resource, queue, entry);
+        else keep(resource, queue, entry, next === "reserved");
       };
+      const earlier = () => queue.slice(0, Math.max(0, queue.indexOf(entry)));
       return {
-        ahead: () => Math.max(0, queue.indexOf(mine)),
-        leave() {
-          if (attached) mine.over = true;
-          detach();
+        waiter: entry,
+        ahead: () => earlier().filter(({ polls }) => polls > 0).length,
+        isBehindReservation: () => earlier().some(({ reserved }) => reserved),
+        cancelReservations() {
+          for (const other of earlier()) if (other.reserved) keep(resource, queue, other, false);
         },
-        pause: detach,
+        leave: detach("removed"),
+        pause: detach("idle"),
+        reserve: detach("reserved"),
       };
     },
-    count: (resource) => queues.get(resource)?.length ?? 0,
+    report,
+    count: (resource) => counts.get(resource) ?? 0,
     total: () => total,
     onChange(resource, wake) {
       changes.on(resource, wake);

@@ -1,18 +1,21 @@
+import { elapsed } from "../core/time.ts";
 import { fencedResourceKind } from "../kube/kinds.ts";
 import { makeQueue } from "../kube/work-queue.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
+import { waiterId } from "./peer-waiters.ts";
+import type { Waiter } from "./wait-queue.ts";
 
 export interface WaiterStatus {
   /** `waiting` attempts wait for `namespace/name` on this replica, `first` before others. Returns at once. */
-  note: (resource: string, waiting: number, first?: readonly string[]) => void;
+  note: (resource: string, waiting: number, first?: readonly Waiter[]) => void;
   /** Takes back what this replica has written, as far as `signal` lets it. */
   clear(signal: AbortSignal): Promise<void>;
 }
 
 interface Waiting {
   waiting: number;
-  first: readonly string[];
+  first: readonly Waiter[];
 }
 const nobody: Waiting = { waiting: 0, first: [] };
 
@@ -22,21 +25,28 @@ const pauseMs = 1_000;
 /** While somebody waits the count is written again, so that the controller can see that this replica lives. */
 const repeatMs = 30_000;
 
+const maxInt32 = 2_147_483_647;
+
 /**
- * Writes to `status.waitersByReplica` how many wait here, off the request path. It is for people: what cannot be written is
- * tried again with the next change, and nothing waits for it.
+ * Reports this replica's waiters in `status.waitersByReplica`, for users and for other replicas. No request waits for the
+ * write; a failed one is repeated with the next report.
  */
 export const makeWaiterStatus = (
   deps: RuntimeDeps & { client: Pick<KubeClient, "patchStatus">; replica: string },
 ): WaiterStatus => {
-  const { client, log, replica } = deps;
+  const { client, clock, log, replica } = deps;
   const wanted = new Map<string, Waiting>();
   const written = new Map<string, number>();
   let beat = 0;
 
   const write = async (resource: string, { waiting, first }: Waiting, signal?: AbortSignal) => {
     const [namespace, name = ""] = resource.split("/");
-    const entry = waiting === 0 ? null : { count: waiting, names: first, beat: (beat += 1) };
+    const names = first.map((waiter) => waiter.name);
+    const queue = first.map(({ me, since }) => ({
+      id: waiterId(me),
+      waitedMs: Math.min(Math.floor(elapsed(since, clock.mono())), maxInt32),
+    }));
+    const entry = waiting === 0 ? null : { count: waiting, names, queue, beat: (beat += 1) };
     const patch = { status: { waitersByReplica: { [replica]: entry } } };
     try {
       const result = await client.patchStatus(fencedResourceKind, { namespace, name }, patch, signal);

@@ -10,7 +10,8 @@
  * | lost, released | final | | | | |
  *
  * A process that takes up what one before it was promised begins as `uncertain`. `renewing` is seen from outside as
- * `waiting`: a grant whose answer came after its own term makes nothing held nor lost. `safeUntil` is counted from the
+ * `waiting`: a grant that arrives with less than half of the lease duration left is renewed before work starts (L2).
+ * `safeUntil` is counted from the
  * moment the request was *sent*, so that no delay of an answer can stretch it. Of several answers that of the request sent
  * last counts, whichever came first: its term is the one that others wait for, also where it is shorter than the one
  * before. The deadline is judged before anything is answered, also before a late answer is believed.
@@ -30,8 +31,8 @@ export type Hold =
 export type HoldState = "waiting" | "held" | "uncertain" | "lost" | "released";
 
 export type HoldEvent =
-  /** The coordinator granted or renewed `token` for a term; the request left at `sentAt`. */
-  | { kind: "answered"; token: Token; sentAt: MonoTime; termMs: number }
+  /** The coordinator granted or renewed `token` for a term; the request left at `sentAt`. A first term can be shorter than `configuredMs`. */
+  | { kind: "answered"; token: Token; sentAt: MonoTime; termMs: number; configuredMs?: number | undefined }
   /** A renewal failed, is late, or its outcome is unknown. */
   | { kind: "doubt" }
   | { kind: "refused"; reason: LossReason }
@@ -66,9 +67,10 @@ export const stepHold = (hold: Hold, event: HoldEvent, now: MonoTime): Hold => {
 
 type AnsweredEvent = Extract<HoldEvent, { kind: "answered" }>;
 
-const entitled = ({ token, sentAt, termMs }: AnsweredEvent, now: MonoTime): Hold => {
+const entitled = ({ token, sentAt, termMs, configuredMs = termMs }: AnsweredEvent, now: MonoTime): Hold => {
   const until = safeUntil(sentAt, termMs);
-  return now < until ? { state: "held", token, sentAt, safeUntil: until } : { state: "renewing" };
+  const usable = now < until && until - now >= configuredMs / 2;
+  return usable ? { state: "held", token, sentAt, safeUntil: until } : { state: "renewing" };
 };
 
 const extended = (

@@ -1,9 +1,19 @@
 /** Calls to the coordinator. Every end of a call is a value: a holder decides by it, whatever it is. */
+import { traceIdOf, waitedHeader } from "../api/headers.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
-import type { Clock } from "../runtime/clock.ts";
+import { type Clock, systemRandom } from "../runtime/clock.ts";
 import { type HttpClient, type JsonAnswer, NoAnswer } from "../runtime/http/client.ts";
-import { type ProblemAnswer, readForce, readGrant, readProblem, readRelease, readTerm } from "./wire.ts";
+import {
+  isFields,
+  type ProblemAnswer,
+  readForce,
+  readGrant,
+  readOwner,
+  readProblem,
+  readRelease,
+  readTerm,
+} from "./wire.ts";
 
 /**
  * - `ok`: done; `sentAt` is read before anything was sent, so that no delay of the answer stretches a right.
@@ -20,6 +30,8 @@ export interface AcquireBody {
   attempt: string;
   /** Milliseconds to wait while another holds it: 0 … 30,000. */
   waitMs: number;
+  /** Milliseconds already waited; sent as a header. */
+  waitedMs?: number;
   label?: string | undefined;
 }
 
@@ -65,23 +77,33 @@ export interface ClientDeps {
 interface CallOptions {
   /** Left out for a question. */
   body?: unknown;
+  headers?: Record<string, string>;
   timeoutMs: number;
   signal?: AbortSignal | undefined;
   anew?: boolean | undefined;
 }
+
+/** All requests of an attempt share one trace; any other request starts its own. */
+const traceparentOf = (body: unknown): string => {
+  const fresh = traceIdOf(systemRandom.uuid());
+  const attempt = isFields(body) ? body["attempt"] : undefined;
+  const traceId = typeof attempt === "string" ? traceIdOf(attempt) : "";
+  return `00-${/^[\da-f]{32}$/.test(traceId) ? traceId : fresh}-${fresh.slice(16)}-00`;
+};
 
 /** One call; `read` gives undefined for a body that is not the coordinator's. */
 export const call = async <T>(
   { http, clock }: ClientDeps,
   path: string,
   read: (body: unknown) => T | undefined,
-  { body, timeoutMs, signal, anew }: CallOptions,
+  { body, headers: extra, timeoutMs, signal, anew }: CallOptions,
 ): Promise<Reply<T>> => {
   const sentAt = clock.mono();
   const method = body === undefined ? "GET" : "POST";
+  const headers = { ...extra, traceparent: traceparentOf(body) };
   let answer: JsonAnswer;
   try {
-    answer = await http.send({ method, path, body, timeoutMs, ...(anew && { anew }) }, signal);
+    answer = await http.send({ method, path, body, headers, timeoutMs, ...(anew && { anew }) }, signal);
   } catch (error) {
     if (!(error instanceof NoAnswer)) throw error;
     return silence(error);
@@ -107,8 +129,19 @@ const of = (resource: string, verb: string) => pathOf("resources", resource, ver
 
 /** `resource` is `namespace/name`. Each call ends within `timeoutMs`, or as soon as `signal` is aborted. */
 export const makeCoordinatorClient = (deps: ClientDeps) => ({
-  acquire: (resource: string, body: AcquireBody, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, of(resource, "/acquire"), readGrant, { body, timeoutMs, signal }),
+  acquire: (
+    resource: string,
+    { waitedMs = 0, ...body }: AcquireBody,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ) =>
+    call(deps, of(resource, "/acquire"), readGrant, {
+      body,
+      headers: { [waitedHeader]: String(waitedMs) },
+      timeoutMs,
+      signal,
+    }),
+  owner: (resource: string, timeoutMs: number) => call(deps, of(resource, ""), readOwner, { timeoutMs }),
   /** `anew`: on a new connection, because the last request got no answer and the open ones may be dead too. */
   renew: (resource: string, body: HeldBody, timeoutMs: number, signal?: AbortSignal, anew?: boolean) =>
     call(deps, of(resource, "/renew"), readTerm, { body: heldJson(body), timeoutMs, signal, anew }),

@@ -4,12 +4,14 @@
  * What may be believed is decided by src/core/hold.ts; here it is only asked at the right moments. A request without an
  * answer is repeated with the same attempt: it is the same acquisition, whatever became of the first.
  */
+import { traceIdOf } from "../api/headers.ts";
 import type { Hold } from "../core/hold.ts";
 import type { LossReason } from "../core/loss.ts";
 import { after, elapsed, monoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
+import { findAbandonedGrant, mayHaveCommitted } from "./abandoned-grant.ts";
 import type { CoordinatorClient, Reply } from "./client.ts";
 import {
   answerMs,
@@ -59,7 +61,7 @@ export interface HolderAttempt {
   /** Renews no more and gives nothing back: the right runs out by its own term, and is then lost by `deadline`. */
   letGo(): void;
   /**
-   * Ends the wait or the renewals and gives the right back in one request of at most 2 s. To be called in every case,
+   * Ends the wait or the renewals and gives the right back; each request takes at most 2 s. To be called in every case,
    * once the work is over: also after a wait without a right (a grant may have come too late to be one) and after a
    * loss by `deadline` (a renewal that was under way may have kept the lease alive). Asks again after an end that was
    * `unknown`.
@@ -89,14 +91,16 @@ const start = (
 ): HolderAttempt => {
   const { resource, label, resume } = options;
   const attempt = options.attempt ?? random.uuid();
-  const right = makeRight({ resource, first: firstOf(resume, clock), clock, log });
+  let known: KnownGrant | undefined;
+  const logFields = () => ({ holder: known?.holder, token: known?.token, traceId: traceIdOf(attempt) });
+  const right = makeRight({ resource, first: firstOf(resume, clock), clock, log, logFields });
   const granted = Promise.withResolvers<WaitEnd>();
   /** Aborted when nothing more is asked for: on loss, at the end of the wait without a right, by release. */
   const over = new AbortController();
   const stop = (): void => over.abort();
   right.lost.addEventListener("abort", stop, { once: true });
   const giveUpAt = after(clock.mono(), Math.max(options.waitMs ?? Infinity, settleMs));
-  let known: KnownGrant | undefined;
+  let maybeCommitted = false;
   let waiting = true;
 
   const endWait = (end: WaitEnd): void => {
@@ -111,8 +115,16 @@ const start = (
   signal?.addEventListener("abort", giveUp, { once: true });
   if (signal?.aborted) giveUp();
 
-  const acquire = (waitMs: number): Promise<Reply<Grant>> =>
-    client.acquire(resource, { attempt, waitMs, label }, waitMs + answerMs, over.signal);
+  const acquire = async (waitMs: number, waitedMs: number): Promise<Reply<Grant>> => {
+    const reply = await client.acquire(
+      resource,
+      { attempt, waitMs, waitedMs, label },
+      waitMs + answerMs,
+      over.signal,
+    );
+    maybeCommitted ||= mayHaveCommitted(reply);
+    return reply;
+  };
 
   const held = (token: Token) => ({ attempt, token });
 
@@ -136,8 +148,8 @@ const start = (
 
   const acceptGrant = (answer: KnownGrant): void => {
     known = answer;
-    const { token, sentAt, leaseDurationMs } = answer;
-    right.step({ kind: "answered", token, sentAt, termMs: leaseDurationMs }, notesOf(answer));
+    const { token, sentAt, leaseDurationMs: termMs, configuredDurationMs: configuredMs } = answer;
+    right.step({ kind: "answered", token, sentAt, termMs, configuredMs }, notesOf(answer));
     options.onTerm?.(answer);
   };
 
@@ -149,13 +161,12 @@ const start = (
     right.step({ kind: "doubt" });
   };
 
-  /** Until the right is lost or given back. A grant that came after its own term becomes one by its first renewal. */
+  /** Until the right is lost or given back. A grant with too little time left is renewed before it is reported. */
   const keepRenewing = async (grant: KnownGrant): Promise<void> => {
     const { token } = grant;
     const notes = notesOf(grant);
     let everyMs = renewEveryMs(grant);
-    // Long past for a grant that came late: it is renewed at once.
-    let next = after(grant.sentAt, everyMs);
+    let next = right.now().state === "renewing" ? clock.mono() : after(grant.sentAt, everyMs);
     /** When the newest renewal that was answered was sent. */
     let answered = grant.sentAt;
     let failures = 0;
@@ -193,7 +204,7 @@ const start = (
       const { state } = right.step({ kind: "doubt" }, { ...notes, trouble: detail });
       log.warn({ resource, attempt, error: detail }, "a renewal failed");
       if (state !== "renewing" || clock.mono() < giveUpAt) return;
-      endWait({ kind: "unreachable", detail });
+      endWait({ kind: "unreachable", detail, ...(problem && { code: problem.code }) });
       stop();
     };
 
@@ -216,7 +227,13 @@ const start = (
     stop();
     await running;
     const hold = right.now();
-    if (known === undefined) return { kind: "never_held" };
+    if (known === undefined) {
+      const token = maybeCommitted
+        ? await findAbandonedGrant({ client, clock }, resource, attempt)
+        : undefined;
+      if (token !== undefined) await client.release(resource, held(token), releaseMs);
+      return { kind: "never_held" };
+    }
     if (hold.state === "lost" && hold.reason !== "deadline") return { kind: "gone", reason: hold.reason };
     const reply = await client.release(resource, held(known.token), releaseMs);
     right.step({ kind: "released" });

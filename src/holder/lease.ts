@@ -12,6 +12,7 @@ import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
+import type { LogFields } from "../runtime/redact.ts";
 import { errorOf } from "../core/message.ts";
 
 /** The lease was lost. This is also the abort reason of the `lost` signal. */
@@ -74,11 +75,13 @@ interface RightDeps {
   first: Hold;
   clock: Clock;
   log: Logger;
+  /** Identifies the attempt in the log line of a loss. */
+  logFields: () => LogFields;
 }
 
 const tick: HoldEvent = { kind: "tick" };
 
-export const makeRight = ({ resource, first, clock, log }: RightDeps): Right => {
+export const makeRight = ({ resource, first, clock, log, logFields }: RightDeps): Right => {
   const lost = new AbortController();
   const listeners = new Set<(view: HoldView) => void>();
   let hold = first;
@@ -127,7 +130,7 @@ export const makeRight = ({ resource, first, clock, log }: RightDeps): Right => 
     notes = next;
     if (hold !== before) arm();
     if (hold.state === "lost" && before.state !== "lost") {
-      log.warn({ resource, reason: hold.reason }, "the right is lost");
+      log.warn({ resource, ...logFields(), reason: hold.reason }, "lease lost");
       lost.abort(new HoldLost(resource, hold.reason));
     }
     notify(now);

@@ -39,10 +39,14 @@ export type WaitEnd =
   | { kind: "lost"; reason: LossReason }
   /** Asking again will not help. */
   | { kind: "refused"; code: string; detail: string }
-  /** Nobody answered, or the coordinator itself cannot work, for as long as the options allow. */
-  | { kind: "unreachable"; detail: string }
+  /** The coordinator did not respond in time or, with `code`, reported that its API server or database is down. */
+  | { kind: "unreachable"; detail: string; code?: string }
   /** The signal was aborted, or release() was called. */
   | { kind: "given_up" };
+
+/** Distinguishes an unreachable coordinator from one that reported a failed dependency. */
+export const unreachableCause = (code: string | undefined): string =>
+  code === undefined ? "the coordinator cannot be reached" : "no lease can be granted";
 
 /** What the coordinator granted last, and when that was asked for. */
 export interface KnownGrant extends Grant {
@@ -62,7 +66,7 @@ interface Asking {
   random: Random;
   right: Right;
   over: AbortSignal;
-  acquire: (waitMs: number) => Promise<Reply<Grant>>;
+  acquire: (waitMs: number, waitedMs: number) => Promise<Reply<Grant>>;
 }
 
 export type NoGrant = Exclude<WaitEnd, { kind: "granted" }>;
@@ -105,7 +109,7 @@ export const untilGranted = async ({
   let pollMs = 0;
   for (;;) {
     const askedAt = clock.mono();
-    const reply = await acquire(pollMs);
+    const reply = await acquire(pollMs, Math.floor(spent()));
     if (reply.kind === "ok") return { kind: "granted", ...reply.value, sentAt: reply.sentAt };
     if (over.aborted) return { kind: "given_up" };
     if (reply.kind === "refused" && reply.problem.code === "lost") {
@@ -160,7 +164,7 @@ const outOfPatience = ({ code, detail, holder }: ProblemAnswer): NoGrant => {
       return { kind: "busy", detail, ...(holder === undefined ? {} : { holder }) };
     case "outcome_unknown":
     case "store_unavailable":
-      return { kind: "unreachable", detail };
+      return { kind: "unreachable", detail, code };
     default:
       return { kind: "refused", code, detail };
   }

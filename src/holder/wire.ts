@@ -17,6 +17,8 @@ export interface Grant extends Term {
   token: Token;
   /** `pod:<uid>/<attempt>` or `user:<hash>/<attempt>`: as the Lease names it. */
   holder: string;
+  /** The resource's lease duration. Older coordinators omit it. */
+  configuredDurationMs?: number | undefined;
   guarantee: Guarantee;
   /** Effects outside without a known end when it was granted. */
   openEffects?: number | undefined;
@@ -70,6 +72,7 @@ export const readGrant = (body: unknown): Grant | undefined => {
     ...term,
     token,
     holder,
+    configuredDurationMs: countOf(body["configuredDurationMs"]),
     guarantee: guarantees.find((known) => known === body["guarantee"]) ?? "Advisory",
     openEffects: countOf(body["openEffects"]),
   };
@@ -82,6 +85,21 @@ export const readRelease = (body: unknown): ReleaseResult | undefined => {
   if (body["released"] === true) return { released: true };
   if (body["released"] !== false) return undefined;
   return { released: false, reason: parseLossReason(body["reason"]) ?? "superseded" };
+};
+
+/** The current holder of a resource and the highest token granted. */
+export interface Owner {
+  holder: string | undefined;
+  token: Token;
+  expired: boolean;
+}
+
+export const readOwner = (body: unknown): Owner | undefined => {
+  if (!isFields(body)) return undefined;
+  const token = parseToken(textOf(body["highestToken"]) ?? "");
+  return token === undefined
+    ? undefined
+    : { holder: textOf(body["holder"]), token, expired: body["expired"] === true };
 };
 
 export const readForce = (body: unknown): ForceResult | undefined => {

@@ -16,6 +16,7 @@ import { makeAcquireRefusalEvents } from "../coordinator/rejection-events.ts";
 import { makeResourceReader, makeStateReader } from "../coordinator/resources.ts";
 import { addTaskRoutes, refuseTasks } from "../coordinator/task-http.ts";
 import { makeTaskResources } from "../coordinator/task-resource.ts";
+import { makePeerWaiters } from "../coordinator/peer-waiters.ts";
 import { makeWaiterStatus } from "../coordinator/waiter-status.ts";
 import { makeWaitingEvents } from "../coordinator/wait-events.ts";
 import type { ResourceSpec } from "../core/resource.ts";
@@ -112,7 +113,10 @@ const makeParts = (
   const { config, client, clock } = base;
   const cache = makeLeaseCache(clock);
   const watches = makeWatches(base, cache, {
-    changed: (resource) => controller.changed(resource),
+    changed(resource) {
+      peers.update(resource);
+      controller.changed(resource);
+    },
     inNamespace: (namespace) => certificates.changed(namespace),
     regressed: () => controller.regressed(),
   });
@@ -140,9 +144,11 @@ const makeParts = (
   const waiters = makeWaiterStatus({ ...base, replica });
   const source = { client, watched: resources, namespaces: config.watchNamespaces };
   const reading = { ...shared, resources: makeResourceReader(source), cache };
+  const peers = makePeerWaiters({ replica, clock, cache, resources });
   const coordinator = makeCoordinator(reading, {
+    peers,
     onWaiting: waiters.note,
-    onWait: makeWaitingEvents({ cache, events, resources }),
+    onWait: makeWaitingEvents({ events, resources }),
   });
   const taskResources = makeTaskResources(reading);
   const tasks = makeTasks({ ...base, events, resources: taskResources });
@@ -174,7 +180,7 @@ interface Place {
 /** The API that holders call, and the webhook. */
 const addApi = (
   api: HttpsApp,
-  { config, client, clock, metrics }: Base,
+  { config, client, clock, log, metrics }: Base,
   { coordinator, state, events, tasks, taskResources, watches: { resources } }: Parts,
   isEnding: () => boolean,
 ): void => {
@@ -187,6 +193,7 @@ const addApi = (
   addRoutes(api, {
     coordinator,
     auth,
+    log,
     onRefused(who, resource, why) {
       countCallerError(metrics, who, why);
       recordRefusal(who, resource, why);

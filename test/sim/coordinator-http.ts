@@ -2,8 +2,10 @@
  * The coordinator's face without HTTP: what src/coordinator/http.ts does with a call and its answer, at the end of a
  * simulated network. Each call is written into the history as it came and went at the coordinator's own edge.
  */
+import { waitedHeader } from "../../src/api/headers.ts";
 import { problem } from "../../src/api/problem.ts";
 import type { Coordinator } from "../../src/coordinator/coordinator.ts";
+import type { ApiDeps } from "../../src/coordinator/http.ts";
 import { type HolderId, holderId } from "../../src/core/lease.ts";
 import type { Token } from "../../src/core/token.ts";
 import type { ResourceName } from "../../src/kube/leases.ts";
@@ -25,6 +27,7 @@ export interface Replica {
   /** From anybody to it. */
   link: Link;
   coordinator: Coordinator;
+  state?: ApiDeps["state"];
   /** Nothing listens before it is ready, nor after its end. */
   listens(): boolean;
   /** Serves what is about tasks. */
@@ -69,7 +72,7 @@ const outcomeOf = (answer: Answer): "done" | "refused" | "unknown" => {
 
 /** Serves one call at a replica. */
 export const serve = async (
-  { coordinator, tasks }: Replica,
+  { coordinator, state, tasks }: Replica,
   recorder: Recorder,
   identity: string,
   request: JsonRequest,
@@ -79,6 +82,7 @@ export const serve = async (
   const [, , , namespace = "", kind, name = "", verb] = path.split("/");
   if (kind === "tasks" && tasks !== undefined) return tasks(identity, request);
   const resource: ResourceName = { namespace, name };
+  if (verb === undefined) return { status: 200, headers: {}, body: await state?.(resource) };
   const key = `${namespace}/${name}`;
   const body = sent as Body;
   const me: HolderId = holderId(identity, body.attempt);
@@ -89,7 +93,13 @@ export const serve = async (
       const event: AcquireEvent = recorder.note({ ...call, kind: "acquire", attempt: me });
       const [kind, pod] = identity.split(":");
       const note = kind === "pod" ? { pod, label: body.label } : undefined;
-      const asked = { resource, caller, note, waitMs: body.waitMs };
+      const asked = {
+        resource,
+        caller,
+        note,
+        waitMs: body.waitMs,
+        waitedMs: Number(request.headers?.[waitedHeader] ?? 0),
+      };
       const answer = await coordinator.acquire(asked, gone);
       event.end = recorder.stamp();
       if (answer.outcome === "granted") {

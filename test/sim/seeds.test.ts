@@ -50,7 +50,7 @@ test("a seed that breaks something is reported with a command that shows it agai
   expect(lines.at(-1)).toBe(`node test/sim/replay.ts 93 --skip ${skip.join(",")}`);
 });
 
-test("a run that is over leaves nothing in memory: there are ten thousand after it", async () => {
+test("a run that is over leaves nothing in memory: there are ten thousand after it", { timeout: 120_000 }, async () => {
   const left: WeakRef<object>[] = [];
   for (const seed of [1, 2, 3, 4])
     await simulate({
@@ -62,9 +62,13 @@ test("a run that is over leaves nothing in memory: there are ten thousand after 
     });
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
-  // What was looked at in one turn of the event loop is kept until its end.
-  await new Promise((resolve) => void setImmediate(resolve));
-  collect();
   expect(left.length).toBeGreaterThan(2);
-  expect(left.filter((each) => each.deref() !== undefined)).toEqual([]);
+  // One collection is not enough: a background compilation or a pending finalizer can keep a run alive for a while.
+  const survivors = async () => {
+    // `deref` keeps its target alive until the end of the current turn of the event loop.
+    await new Promise((resolve) => void setImmediate(resolve));
+    collect();
+    return left.filter((each) => each.deref() !== undefined).length;
+  };
+  await expect.poll(survivors, { timeout: 60_000, interval: 250 }).toBe(0);
 });

@@ -301,6 +301,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
       actor,
       link: old?.link ?? network.link(),
       coordinator,
+      state: process.state,
       listens: () => ready && !actor.dead(),
       process,
       apiLink: slotWay,

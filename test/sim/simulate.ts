@@ -90,11 +90,9 @@ const calm = async ({ plan, time, recorder, resources, addWorker }: Sim, start: 
   }
 };
 
-export const simulate = async ({ seed, faults, place }: SimulateOptions): Promise<Simulated> => {
-  const plan = planOf(seed);
-  const schedule = faults ?? plan.faults;
-  const sim = await makeSim(plan, place);
-  const { time, recorder } = sim;
+/** Injects the faults of `schedule`, then repairs them all. */
+export const runFaults = async (sim: Sim, schedule: readonly Fault[]): Promise<void> => {
+  const { plan, time } = sim;
   const backups = makeBackups(sim);
   const heals = new Set<() => void>();
   for (let at = 250; at < plan.healAtMs; at += 250) time.at(at, () => backups.take());
@@ -116,6 +114,14 @@ export const simulate = async ({ seed, faults, place }: SimulateOptions): Promis
     for (const resource of sim.resources) void sim.apply(resource);
   await time.run(plan.healAtMs + 1);
   for (const index of sim.slots.keys()) sim.reviveReplica(index);
+};
+
+export const simulate = async ({ seed, faults, place }: SimulateOptions): Promise<Simulated> => {
+  const plan = planOf(seed);
+  const schedule = faults ?? plan.faults;
+  const sim = await makeSim(plan, place);
+  const { time, recorder } = sim;
+  await runFaults(sim, schedule);
   if (plan.calmAtMs !== undefined) await calm(sim, plan.calmAtMs);
   await time.run(plan.endMs);
   // What happens from now on is no part of it.

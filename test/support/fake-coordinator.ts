@@ -110,6 +110,11 @@ export const makeFakeCoordinator = (clock: Clock): FakeCoordinator => {
       answered(callOf("renew", resource, body, timeoutMs), (call) => answers.renew(call), signal),
     release: (resource, body, timeoutMs, signal) =>
       answered(callOf("release", resource, body, timeoutMs), (call) => answers.release(call), signal),
+    owner: async () => ({
+      kind: "ok",
+      sentAt: clock.mono(),
+      value: { holder: "user:abc/other", token: 1n as Token, expired: false },
+    }),
     force: (): Promise<Reply<ForceResult>> => Promise.reject(new Error("a holder never forces")),
   };
 };

@@ -17,7 +17,7 @@ import { answerMs } from "../../holder/backoff.ts";
 import { type HolderAttempt, makeHolder, type ReleaseEnd } from "../../holder/holder.ts";
 import type { HoldView } from "../../holder/lease.ts";
 import { insist } from "../../holder/task-client.ts";
-import type { WaitEnd } from "../../holder/wait.ts";
+import { unreachableCause, type WaitEnd } from "../../holder/wait.ts";
 import { silentLogger } from "../../runtime/logger.ts";
 import { beginAttempt } from "../attempt.ts";
 import { isUnderNohup, type Running, runCommand } from "../command.ts";
@@ -253,7 +253,7 @@ const withoutGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: st
       say(`refused (${end.code}): ${end.detail}`);
       return "failed";
     case "unreachable":
-      say(`the coordinator cannot be reached: ${end.detail}`);
+      say(`${unreachableCause(end.code)}: ${end.detail}`);
       return "unreachable";
     case "given_up":
       return "busy";

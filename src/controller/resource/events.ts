@@ -23,6 +23,7 @@ export interface EventInput {
   forcedBy: Names;
   /** Seconds for which a renewal holds, by the Lease. */
   durationSeconds: number;
+  lockDelaySeconds: number;
 }
 
 /** People's name of an attempt that is named by its identity, where it is known. */
@@ -39,15 +40,16 @@ type EndedChange = Extract<OwnershipChange, { kind: "ended" }>;
 const endEvents = (
   { holder, reason, token }: EndedChange,
   name: string,
-  { before, forcedBy, durationSeconds }: EventInput,
+  input: EventInput,
 ): PendingEvent[] => {
+  const { before, forcedBy } = input;
   const who = withToken(name, token);
   switch (reason) {
     case "Released":
       return [{ reason: "LeaseReleased", note: `${who} gave the resource back` }];
     case "Expired":
       // Recorded once: by whoever saw it first, the clock or the next holder.
-      return showsExpired(before?.holder) ? [] : [expired(who, durationSeconds)];
+      return showsExpired(before?.holder) ? [] : [expired(who, input)];
     case "Forced": {
       const by = forcedBy.get(holder);
       const taken = `taken away from ${who}${by === undefined ? "" : ` by ${by}`}`;
@@ -63,10 +65,14 @@ const endEvents = (
   }
 };
 
-const expired = (who: string, durationSeconds: number): PendingEvent => ({
-  reason: "LeaseExpired",
-  note: `the lease of ${who} ran out: not renewed for ${durationSeconds} s; whoever asks next is granted a higher token`,
-});
+const expired = (who: string, { durationSeconds, lockDelaySeconds, after }: EventInput): PendingEvent => {
+  const delayed = lockDelaySeconds > 0 && after.guarantee !== "Fenced";
+  const when = delayed ? ` when the lock delay ends, ${lockDelaySeconds} s after the expiry` : "";
+  return {
+    reason: "LeaseExpired",
+    note: `the lease of ${who} ran out: not renewed for ${durationSeconds} s; the next caller is granted a higher token${when}`,
+  };
+};
 
 const because: Record<EndedChange["reason"], string> = {
   Released: "gave it back",
@@ -108,7 +114,7 @@ const reasonText = (reason: string): string => (isEnd(reason) ? because[reason] 
 
 /** The events that a change of the status stands for, in the order in which they happened. */
 export const eventsFor = (input: EventInput): PendingEvent[] => {
-  const { before, after, durationSeconds } = input;
+  const { before, after } = input;
   const events: PendingEvent[] = [];
   if (before?.guarantee !== after.guarantee && after.guarantee !== undefined)
     events.push({
@@ -124,7 +130,7 @@ export const eventsFor = (input: EventInput): PendingEvent[] => {
   const holder = after.holder;
   const sameHolder = holder?.identity === before?.holder?.identity;
   if (holder !== undefined && showsExpired(holder) && !(sameHolder && showsExpired(before?.holder)))
-    events.push(expired(withToken(nameOf(holder), holder.token), durationSeconds));
+    events.push(expired(withToken(nameOf(holder), holder.token), input));
   return events;
 };
 

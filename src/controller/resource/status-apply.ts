@@ -119,6 +119,7 @@ export const reconcileStatus = async (
     changes,
     forcedBy: memory.forcedBy,
     durationSeconds: lease?.view.durationSeconds ?? resource.durationSeconds,
+    lockDelaySeconds: resource.lockDelaySeconds,
   });
   measure(context, status);
   memory.pendingEvents = [...memory.pendingEvents, ...found.events];

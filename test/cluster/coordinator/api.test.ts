@@ -1,11 +1,16 @@
 import { randomUUID } from "node:crypto";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { audience } from "../../../src/api/names.ts";
+import { makeCoordinatorClient } from "../../../src/holder/client.ts";
+import { makeHolder } from "../../../src/holder/holder.ts";
+import { systemClock as clock, systemRandom as random } from "../../../src/runtime/clock.ts";
+import { makeHttpClient } from "../../../src/runtime/http/client.ts";
+import { makeLogger } from "../../../src/runtime/logger.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Caller, heldBy, makeCaller, pathOf } from "../../support/fenceline/caller.ts";
-import { type Controller, install, startController } from "../../support/fenceline/install.ts";
+import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
 import { callerFor, leaseOf, readyResource } from "./support.ts";
 
 /** Of its own: controllers elect one leader per cluster, and these are killed. */
@@ -33,6 +38,69 @@ const bearerFor = (sa: string, more: object = {}) =>
 
 const asCaller = (bearer: string) =>
   makeCaller({ server: controller.server, caFile: controller.caFile, bearer });
+
+describe("the shipped holder", () => {
+  const connect = async (name: string) => {
+    const bearerFile = await workerToken(cluster, name.split("/")[0] ?? "", "worker");
+    const http = makeHttpClient({ server: controller.server, caFile: controller.caFile, bearerFile, clock });
+    onTestFinished(() => http.close());
+    const lines: string[] = [];
+    const log = makeLogger({ level: "info", sink: { write: (line) => void lines.push(line) } });
+    const client = makeCoordinatorClient({ http, clock });
+    return { http, client, lines, holder: makeHolder({ client, clock, random, log }) };
+  };
+
+  it("has its grant, rejection and loss logged with resource, holder, token and trace ID", async () => {
+    const mine = await readyResource(cluster, { lease: { durationSeconds: 600, renewIntervalSeconds: 1 } });
+    const { client, holder, lines } = await connect(mine);
+    const hold = holder.hold({ resource: mine });
+    const grant = await hold.granted;
+    if (grant.kind !== "granted") throw new Error(grant.kind);
+    expect(hold.view().safeForMs).toBeGreaterThan(300_000);
+    const { attempt } = hold;
+    await client.renew(mine, { attempt, token: (2n ** 40n) as typeof grant.token }, 10_000);
+    await client.release(mine, { attempt, token: grant.token }, 10_000);
+    await expect.poll(() => hold.lost.aborted).toBe(true);
+
+    const traceId = attempt.replaceAll("-", "");
+    const fields = { resource: mine, holder: grant.holder, token: "1", traceId };
+    const logged = (log: readonly string[], msg: string): unknown =>
+      JSON.parse(log.find((line) => line.includes(traceId) && line.includes(`"msg":"${msg}"`)) ?? "{}");
+    for (const msg of ["lease granted", "lease released", "lease lost"])
+      await expect.poll(() => logged(controller.log, msg)).toMatchObject(fields);
+    expect(logged(controller.log, "request rejected")).toMatchObject({ ...fields, token: String(2n ** 40n), code: "invalid_request" });
+    expect(logged(lines, "lease lost")).toMatchObject({ ...fields, reason: "released" });
+  });
+
+  it("releases a grant whose response it never received", async () => {
+    const mine = await readyResource(cluster);
+    const { client, holder } = await connect(mine);
+    const attempt = randomUUID();
+    expect(await client.acquire(mine, { attempt, waitMs: 0 }, 10_000)).toMatchObject({ kind: "ok" });
+    const hold = holder.hold({ resource: mine, attempt }, AbortSignal.abort());
+    expect(await hold.release()).toEqual({ kind: "never_held" });
+    expect((await leaseOf(cluster, mine)).spec.holderIdentity).toBe("");
+  });
+
+  it("is queued by the time it has already waited, which other replicas can read", async () => {
+    const mine = await readyResource(cluster);
+    const { http, client, holder } = await connect(mine);
+    const hold = holder.hold({ resource: mine });
+    await hold.granted;
+    const leave = new AbortController();
+    const reports = () => cluster.kubectl(["get", "fr/orders", "-n", mine.split("/")[0] ?? "", "-o=jsonpath={.status.waitersByReplica.*.queue[*].waitedMs}"]);
+    const wait = (waitedMs: number) => client.acquire(mine, { attempt: randomUUID(), waitMs: 30_000, waitedMs }, 40_000, leave.signal);
+    void wait(0);
+    await expect.poll(reports).toMatch(/^\d+$/);
+    const earlier = wait(7_000_000);
+    await expect.poll(reports).toMatch(/^7\d{6} \d+$/);
+    await hold.release();
+    expect(await earlier).toMatchObject({ value: { token: 2n } });
+    leave.abort();
+    const invalid = await http.send({ method: "POST", path: `${pathOf(mine)}/acquire`, body: { attempt: randomUUID() }, headers: { "fenceline-waited-ms": "-1" }, timeoutMs: 10_000 });
+    expect(invalid).toMatchObject({ status: 400, body: { field: "fenceline-waited-ms" } });
+  });
+});
 
 describe("the life of a right", () => {
   it("grants, renews, releases, and grants the next one a higher token", async () => {

@@ -9,6 +9,8 @@ import { type Controller, makeController } from "../../../src/controller/resourc
 import { makeLeaseCache } from "../../../src/coordinator/lease-cache.ts";
 import { type CoordinatorOptions, makeCoordinator } from "../../../src/coordinator/coordinator.ts";
 import type { CoordinatorDeps } from "../../../src/coordinator/deps.ts";
+import { makePeerWaiters } from "../../../src/coordinator/peer-waiters.ts";
+import { makeStateReader } from "../../../src/coordinator/resources.ts";
 import { makeWaiterStatus } from "../../../src/coordinator/waiter-status.ts";
 import { makeWaitingEvents } from "../../../src/coordinator/wait-events.ts";
 import type { ResourceSpec } from "../../../src/core/resource.ts";
@@ -49,7 +51,10 @@ export const startProcess = (options: ProcessOptions) => {
   const resources = makeReflector<FencedResource>({
     ...watched,
     kind: fencedResourceKind,
-    onChange: ({ object }) => controller.changed(keyOf(object.metadata)),
+    onChange({ object }) {
+      peers.update(keyOf(object.metadata));
+      controller.changed(keyOf(object.metadata));
+    },
   });
   const sequences = makeReflector<FencedSequence>({
     ...watched,
@@ -70,6 +75,7 @@ export const startProcess = (options: ProcessOptions) => {
       const resource = { namespace, name: of };
       if (type === "deleted") cache.drop(resource, object.metadata.uid);
       else cache.put(resource, readLease(object, resource));
+      peers.update(keyOf(resource));
       controller.changed(keyOf(resource));
     },
     onInterrupted: () => cache.interrupted(),
@@ -104,10 +110,12 @@ export const startProcess = (options: ProcessOptions) => {
     },
     cache,
   };
+  const peers = makePeerWaiters({ replica: name, clock, cache, resources });
   const coordinator = makeCoordinator(reading, {
     ...(limits !== undefined && { limits }),
-    onWaiting: (resource, waiting) => mirror.note(resource, waiting),
-    onWait: makeWaitingEvents({ cache, events, resources }),
+    peers,
+    onWaiting: mirror.note,
+    onWait: makeWaitingEvents({ events, resources }),
   });
   const reflectors = [resources, leases, sequences];
   const watches = new AbortController();
@@ -138,6 +146,10 @@ export const startProcess = (options: ProcessOptions) => {
 
   return {
     coordinator,
+    state: makeStateReader(
+      { client, watched: resources, namespaces: undefined },
+      { cache, clock, coordinator },
+    ),
     /** What the coordinator reads. */
     reading,
     cache,

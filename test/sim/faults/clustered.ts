@@ -237,3 +237,6 @@ export const clusteredPlanOf = (seed: number, turn: number, dice: Dice): Plan =>
     endMs: untilMs + 1_500,
   };
 };
+
+/** Even seeds that are this far apart use the same cluster of faults. */
+export const clusterPeriod = 2 * clusters.length;

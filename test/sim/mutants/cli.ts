@@ -1,13 +1,15 @@
 /**
- * Looks for the first seed that kills each mutant, and writes docs/development/mutants.md:
+ * Finds a seed that kills each mutant, starting with the recorded one, and writes docs/development/mutants.md:
  *
  *     npm run mutants -- [--seeds 2000] [NAME]…
  *
  * With names only those are looked for anew. Exit code 1: somebody survived.
  */
-import { readFile, writeFile } from "node:fs/promises";
+import { writeFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
+import { clusterPeriod } from "../faults/clustered.ts";
 import { searchSeeds, type Killed } from "./search.ts";
 import { type Mutant, mutants } from "./mutants.ts";
 import { page, pageFile, rowsOf } from "./page.ts";
@@ -24,12 +26,24 @@ const kills = new Map<string, Killed>(known);
 const left = mutants.filter(({ name }) => positionals.length === 0 || positionals.includes(name));
 const survivors: string[] = [];
 
+const findKill = async (mutant: Mutant): Promise<Killed | undefined> => {
+  const count = Number(values.seeds);
+  const seed = known.get(mutant.name)?.seed;
+  if (seed === undefined) return searchSeeds(mutant, 1, count);
+  // A rare mutant needs one particular cluster of faults, so those seeds are tried first.
+  const clustered = seed % 2 === 0 && (mutant.kind === "rule" || mutant.kind === "slip");
+  const last = clustered ? seed + count * clusterPeriod : seed;
+  return (await searchSeeds(mutant, seed, last, clusterPeriod)) ?? searchSeeds(mutant, 1, count);
+};
+
 const look = async (mutant: Mutant) => {
-  const killed = await searchSeeds(mutant, 1, Number(values.seeds));
+  const killed = await findKill(mutant);
   if (killed === undefined) {
     survivors.push(mutant.name);
     kills.delete(mutant.name);
   } else kills.set(mutant.name, killed);
+  // An interrupted search keeps its results.
+  writeFileSync(pageFile, page(kills));
   console.log(
     killed === undefined
       ? `${mutant.name} survived ${values.seeds} seeds`
@@ -40,5 +54,4 @@ const worker = async () => {
   for (let mutant = left.shift(); mutant !== undefined; mutant = left.shift()) await look(mutant);
 };
 await Promise.all(Array.from({ length: availableParallelism() }, worker));
-await writeFile(pageFile, page(kills));
 process.exitCode = survivors.length > 0 ? 1 : 0;

@@ -1,14 +1,16 @@
-/** One process, one mutant (see patch.ts), seeds FIRST to LAST until one of them breaks an invariant: a line of JSON. */
+/** One process, one mutant (see patch.ts), seeds FIRST to LAST by STEP until one of them breaks an invariant: a line of JSON. */
 import { mutants } from "./mutants.ts";
 import type { Killed } from "./search.ts";
 
-const [first = 1, last = first] = process.argv.slice(2).map(Number);
+const [first = 1, last = first, step = 1] = process.argv.slice(2).map(Number);
 
 /** Loads only what this mutant needs: there are many such processes. */
 const simulation = async () => {
   switch (mutants.find(({ name }) => name === process.env["FENCELINE_MUTANT"])?.kind) {
     case "effect":
       return (await import("../effects.ts")).simulateEffects;
+    case "liveness":
+      return (await import("../liveness.ts")).simulateLiveness;
     case "task":
       return (await import("../tasks.ts")).simulateTasks;
     default: {
@@ -20,7 +22,7 @@ const simulation = async () => {
 
 const search = async (): Promise<Killed | undefined> => {
   const run = await simulation();
-  for (let seed = first; seed <= last; seed += 1) {
+  for (let seed = first; seed <= last; seed += step) {
     const { violations } = await run(seed);
     const [broken] = violations;
     if (broken !== undefined) return { seed, invariant: broken.invariant, message: broken.message };

@@ -43,7 +43,7 @@ export const page = (kills: ReadonlyMap<string, Killed>): string => `# What the 
 
 <!-- Written by \`npm run mutants\`. -->
 
-A check that cannot fail shows nothing. Each line is the shipped code with one thing wrong, put in while a module is loaded (\`test/sim/mutants\`), and the first of the seeds 1, 2, 3, … of the simulation that breaks an invariant because of it. Seeds are the same for everybody: \`npm test -- --level sim --filter mutants\` runs each of these again, and fails where the seed breaks nothing or another invariant. One by hand:
+A check that cannot fail shows nothing. Each line is the shipped code with one thing wrong, put in while a module is loaded (\`test/sim/mutants\`), and a seed of the simulation that breaks an invariant because of it. Seeds are the same for everybody: \`npm test -- --level sim --filter mutants\` runs each of these again, and fails where the seed breaks nothing or another invariant. One by hand:
 
     FENCELINE_MUTANT=spent-twice node --import ./test/sim/mutants/patch.ts test/sim/mutants/kill.ts 1 100
 
@@ -53,7 +53,7 @@ Invariants are those of [the protocol](../concepts/protocol.md); \`expiry\` is a
 
 A rule of the protocol that is marked [R] left out alone, under the name that it has in [the model](model/README.md), and two about opening a boundary that the model has in one step (\`advance_opens\`, \`reopen_closing\`). The two rules of the PostgreSQL guard are shown by running PostgreSQL: they are controls of its histories.
 
-| rule | what it says | seeds | breaks | in words |
+| rule | what it says | seed | breaks | in words |
 | --- | --- | --- | --- | --- |
 ${table("rule", kills)}
 
@@ -61,15 +61,23 @@ ${table("rule", kills)}
 
 Mistakes in ordinary code, of the kind that passes a review.
 
-| slip | what is wrong | seeds | breaks | in words |
+| slip | what is wrong | seed | breaks | in words |
 | --- | --- | --- | --- | --- |
 ${table("slip", kills)}
+
+## Liveness
+
+Faults that violate [L1 or L2](../concepts/protocol.md#liveness), found by \`test/sim/liveness.ts\`.
+
+| mutant | fault | seed | breaks | violation |
+| --- | --- | --- | --- | --- |
+${table("liveness", kills)}
 
 ## Effects outside
 
 Rules of [the ledger](../guides/side-effects.md), left out in a simulation of their own: \`twice\` is an effect that happened twice, \`lost\` one that happened and is called undone, \`invented\` the reverse, \`stuck\` one that never ends, \`stale\` a request that left long after the resource had gone to another owner.
 
-| rule | what it says | seeds | breaks | in words |
+| rule | what it says | seed | breaks | in words |
 | --- | --- | --- | --- | --- |
 ${table("effect", kills)}
 
@@ -77,7 +85,7 @@ ${table("effect", kills)}
 
 Rules of [tasks](../guides/tasks.md), left out in a simulation of their own, which judges every write of a task by what its attempts really did: \`invented\` is an end on record that did not happen so, \`late\` the word of an old attempt that changed more than its own record, \`adopted\` an outcome of an attempt that does not count, \`again\` a task that had ended and went on by itself, \`tries\` a failure too many, \`two\` attempts that count at a time, \`skipped\` a step that nobody did, \`stuck\` a task that never ends.
 
-| rule | what it says | seeds | breaks | in words |
+| rule | what it says | seed | breaks | in words |
 | --- | --- | --- | --- | --- |
 ${table("task", kills)}
 ${survivors(kills)}`;

@@ -17,10 +17,11 @@ export const searchSeeds = async (
   { name }: Mutant,
   first: number,
   last: number,
+  step = 1,
 ): Promise<Killed | undefined> => {
   const { stdout } = await promisify(execFile)(
     "node",
-    ["--import", "./test/sim/mutants/patch.ts", "test/sim/mutants/kill.ts", String(first), String(last)],
+    ["--import", "./test/sim/mutants/patch.ts", "test/sim/mutants/kill.ts", ...[first, last, step].map(String)],
     { cwd: root, env: { ...process.env, FENCELINE_MUTANT: name } },
   );
   return (JSON.parse(stdout) as Killed | null) ?? undefined;

@@ -183,7 +183,7 @@ describe("waiting for a right", { timeout }, () => {
       .poll(async () => (await run.get("/v1/holdings/orders")).body, { timeout: 10_000 })
       .toMatchObject({ state: "held", token: "43" });
     await expect.poll(() => run.file("orders/token")).toBe("43");
-    expect(run.log()).toContain('"msg":"the right is lost"');
+    expect(run.log()).toContain('"msg":"lease lost"');
   });
 
   it("SIGTERM while it waits ends it at once, with 0", async () => {

@@ -216,6 +216,16 @@ describe("ownership", () => {
     ]);
   });
 
+  test("the expiry event names the lock delay", async () => {
+    const world = await makeWorld();
+    const process = world.start("one");
+    await world.apply({ lease: { durationSeconds: 15, lockDelaySeconds: 20 } });
+    await world.ready();
+    await world.grant(alice);
+    await world.until("expired", () => world.note(process, "LeaseExpired").length > 0);
+    expect(world.note(process, "LeaseExpired")[0]).toContain("when the lock delay ends, 20 s after the expiry");
+  });
+
   test("history: twenty changes are kept, never more than ten in a list", async () => {
     const { world } = await makeReadyWorld();
     for (let token = 1; token <= 22; token += 1) {
