@@ -40,3 +40,9 @@ test("the status is newer than the database, except of whose beginning has left 
   expect(together(older, recent)).toEqual([recent[2], recent[1], older[1], older[0]]);
   expect(together([], recent)).toEqual(recent.toReversed());
 });
+
+test("holders and ends that only the database has appear in order", () => {
+  const ended = { until: "t", ended: "Released" };
+  const stored = [entry("a", "1", ended), entry("b", "2", ended), entry("c", "3")];
+  expect(together(stored, [entry("a", "1"), entry("c", "3")])).toEqual(stored.toReversed());
+});

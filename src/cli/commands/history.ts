@@ -33,16 +33,23 @@ const endText = (
 /** So many changes are in the status of a resource. */
 const kept = 20;
 
-const isIn = (list: readonly HistoryEntry[], { holder }: HistoryEntry): boolean =>
-  list.some((one) => one.holder === holder);
-
 /**
- * Newest first. What the status says (`recent`) is newer than what the database keeps (`older`), except of the one whose
- * beginning has left the status.
+ * Merges the database's entries (`older`) with those of the status (`recent`), newest first. The status is more current,
+ * but it can lack a holder's grant, its end, or the whole holder.
  */
 export const together = (older: readonly HistoryEntry[], recent: readonly HistoryEntry[]): HistoryEntry[] => {
-  const newer = recent.filter((entry) => entry.token !== null || !isIn(older, entry));
-  return [...older.filter((entry) => !isIn(newer, entry)), ...newer].toReversed();
+  const merged = [...older];
+  let next = merged.length;
+  for (const entry of recent.toReversed()) {
+    const index = merged.findLastIndex(({ holder }) => holder === entry.holder);
+    const stored = merged[index];
+    if (stored === undefined) merged.splice(next, 0, entry);
+    else {
+      next = index;
+      if (entry.token !== null && (entry.until !== null || stored.until === null)) merged[index] = entry;
+    }
+  }
+  return merged.toReversed();
 };
 
 export const historyTable = (

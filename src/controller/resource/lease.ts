@@ -30,6 +30,7 @@ import {
 } from "../../kube/leases.ts";
 import type { Draft, KubeClient, WriteResult } from "../../kube/types.ts";
 import { cachedLease, type ReconcileContext } from "./context.ts";
+import { watchHolders } from "./history.ts";
 import { noteLease } from "./memory.ts";
 import { reportedExpired } from "./status-mirror.ts";
 
@@ -122,7 +123,7 @@ const bindingOf = (result: WriteResult<FencedLease>, what: string, resource: Res
 export const observeLease = (
   { deps, object, memory }: Pick<ReconcileContext, "deps" | "object" | "memory">,
   lease: FencedLease,
-): void =>
+): void => {
   noteLease(
     memory,
     lease.view,
@@ -130,6 +131,8 @@ export const observeLease = (
     reportedExpired(object.status, lease),
     deps.clock.mono(),
   );
+  watchHolders({ deps, object, memory }, lease);
+};
 
 export const reconcileLease = async (context: ReconcileContext): Promise<Binding> => {
   const { deps, resource, signal } = context;

@@ -26,6 +26,12 @@ export interface Memory {
   forcedBy: Names;
   /** As last recorded. */
   history: readonly HistoryEntry[] | undefined;
+  /** Holders seen by the Lease watch that the status does not yet show in full, by token. */
+  watchedHolders: Map<string, HistoryEntry>;
+  /** The highest token ever added to `watchedHolders`. */
+  watchedToken: Token;
+  /** Entries that the database has not confirmed, by token. */
+  unsavedHolders: Map<string, HistoryEntry>;
   observation: Observation | undefined;
   /** The Lease record last reported as expired: it counts as expired until the record changes. */
   expired: string | undefined;
@@ -70,6 +76,9 @@ export const makeMemory = (): Memory => ({
   names: new Map(),
   forcedBy: new Map(),
   history: undefined,
+  watchedHolders: new Map(),
+  watchedToken: noToken,
+  unsavedHolders: new Map(),
   observation: undefined,
   expired: undefined,
   unchangedSince: undefined,

@@ -22,7 +22,7 @@ const pauseMs = 1_000;
 const conflictMs = 200;
 
 /** RFC 3339 in whole seconds, as Kubernetes writes its own. */
-const timeText = (clock: Clock): string => `${formatMicroTime(clock.wall()).slice(0, 19)}Z`;
+export const timeText = (clock: Clock): string => `${formatMicroTime(clock.wall()).slice(0, 19)}Z`;
 
 const measure = ({ deps, resource }: ReconcileContext, { tokens, boundary }: FencedResourceStatus): void => {
   const numbers = { granted: tokens?.granted, ceiling: tokens?.ceiling, mark: boundary?.grantedMark };

@@ -36,7 +36,7 @@ export interface ReportedOwner {
 
 const transfersKept = 20;
 
-const endReason = (reason: EndedAttempt["reason"]): EndReason => {
+export const endReason = (reason: EndedAttempt["reason"]): EndReason => {
   switch (reason) {
     case "released":
       return "Released";

@@ -223,7 +223,35 @@ describe("ownership", () => {
     await world.ready();
     await world.grant(alice);
     await world.until("expired", () => world.note(process, "LeaseExpired").length > 0);
-    expect(world.note(process, "LeaseExpired")[0]).toContain("when the lock delay ends, 20 s after the expiry");
+    expect(world.note(process, "LeaseExpired")[0]).toContain(
+      "when the lock delay ends, 20 s after the expiry",
+    );
+  });
+
+  test("history: saves every holder at 30 transfers between status writes, also after a failed save", async () => {
+    const world = await makeWorld();
+    const rows = new Map<string | null, HistoryEntry>();
+    let saves = 0;
+    world.start("one", {
+      async saveHistory(_, entries) {
+        saves += 1;
+        if (saves === 1) throw new Error("connection refused");
+        for (const entry of entries) if (entry.until !== null) rows.set(entry.token, entry);
+      },
+    });
+    await world.apply();
+    await world.ready();
+    const tokens = Array.from({ length: 60 }, (_, index) => String(index + 1));
+    for (const token of tokens) {
+      await world.grant(`user:x/${token}`, named(`worker-${token}`));
+      if (token === "30") await world.until("first save", () => saves > 0);
+      await world.release();
+    }
+    await world.until("last holder saved", () => rows.has("60"));
+    expect(saves).toBeLessThan(5);
+    expect(tokens.map((token) => rows.get(token))).toMatchObject(
+      tokens.map((token) => ({ holder: `user:x/${token}`, name: `worker-${token}`, ended: "Released" })),
+    );
   });
 
   test("history: twenty changes are kept, never more than ten in a list", async () => {
