@@ -27,7 +27,16 @@ describe("waiters in the status", () => {
     const { world, mirror, shown, writes } = await start();
     mirror.note("shop/orders", 1);
     mirror.note("shop/orders", 2);
-    mirror.note("shop/orders", 3, ["alice", "bob", "carol"].map((name) => ({ me: `pod:${name}/1`, identity: `pod:${name}`, name, since: world.clock.mono() })));
+    mirror.note(
+      "shop/orders",
+      3,
+      ["alice", "bob", "carol"].map((name) => ({
+        me: `pod:${name}/1`,
+        identity: `pod:${name}`,
+        name,
+        since: world.clock.mono(),
+      })),
+    );
     expect(writes()).toBe(0);
     await world.clock.advance(1_000);
     expect(await shown()).toMatchObject({ count: 3, names: ["alice", "bob", "carol"] });

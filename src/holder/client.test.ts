@@ -58,9 +58,16 @@ describe("requests", () => {
     await client.release("shop/orders", held, 2000);
     await client.force("shop/orders", "maintenance", 3000);
     const at = "/v1/namespaces/shop/resources/orders";
-    const traceparent: unknown = expect.stringMatching(/^00-0f8fad5bd9cb469fa16570867728950e-[\da-f]{16}-00$/);
+    const traceparent: unknown = expect.stringMatching(
+      /^00-0f8fad5bd9cb469fa16570867728950e-[\da-f]{16}-00$/,
+    );
     const ownTrace: unknown = expect.stringMatching(/^00-(?!0f8fad5bd9cb)[\da-f]{32}-[\da-f]{16}-00$/);
-    expect(sent.map(({ headers }) => headers)).toEqual([{ traceparent, "fenceline-waited-ms": "0" }, { traceparent }, { traceparent }, { traceparent: ownTrace }]);
+    expect(sent.map(({ headers }) => headers)).toEqual([
+      { traceparent, "fenceline-waited-ms": "0" },
+      { traceparent },
+      { traceparent },
+      { traceparent: ownTrace },
+    ]);
     expect(sent.map((request) => ({ ...request, headers: undefined }))).toEqual([
       {
         method: "POST",

@@ -50,7 +50,9 @@ test("a seed that breaks something is reported with a command that shows it agai
   expect(lines.at(-1)).toBe(`node test/sim/replay.ts 93 --skip ${skip.join(",")}`);
 });
 
-test("a run that is over leaves nothing in memory: there are ten thousand after it", { timeout: 120_000 }, async () => {
+test("a run that is over leaves nothing in memory: there are ten thousand after it", {
+  timeout: 120_000,
+}, async () => {
   const left: WeakRef<object>[] = [];
   for (const seed of [1, 2, 3, 4])
     await simulate({

@@ -68,7 +68,11 @@ describe("the shipped holder", () => {
       JSON.parse(log.find((line) => line.includes(traceId) && line.includes(`"msg":"${msg}"`)) ?? "{}");
     for (const msg of ["lease granted", "lease released", "lease lost"])
       await expect.poll(() => logged(controller.log, msg)).toMatchObject(fields);
-    expect(logged(controller.log, "request rejected")).toMatchObject({ ...fields, token: String(2n ** 40n), code: "invalid_request" });
+    expect(logged(controller.log, "request rejected")).toMatchObject({
+      ...fields,
+      token: String(2n ** 40n),
+      code: "invalid_request",
+    });
     expect(logged(lines, "lease lost")).toMatchObject({ ...fields, reason: "released" });
   });
 
@@ -88,8 +92,16 @@ describe("the shipped holder", () => {
     const hold = holder.hold({ resource: mine });
     await hold.granted;
     const leave = new AbortController();
-    const reports = () => cluster.kubectl(["get", "fr/orders", "-n", mine.split("/")[0] ?? "", "-o=jsonpath={.status.waitersByReplica.*.queue[*].waitedMs}"]);
-    const wait = (waitedMs: number) => client.acquire(mine, { attempt: randomUUID(), waitMs: 30_000, waitedMs }, 40_000, leave.signal);
+    const reports = () =>
+      cluster.kubectl([
+        "get",
+        "fr/orders",
+        "-n",
+        mine.split("/")[0] ?? "",
+        "-o=jsonpath={.status.waitersByReplica.*.queue[*].waitedMs}",
+      ]);
+    const wait = (waitedMs: number) =>
+      client.acquire(mine, { attempt: randomUUID(), waitMs: 30_000, waitedMs }, 40_000, leave.signal);
     void wait(0);
     await expect.poll(reports).toMatch(/^\d+$/);
     const earlier = wait(7_000_000);
@@ -97,7 +109,13 @@ describe("the shipped holder", () => {
     await hold.release();
     expect(await earlier).toMatchObject({ value: { token: 2n } });
     leave.abort();
-    const invalid = await http.send({ method: "POST", path: `${pathOf(mine)}/acquire`, body: { attempt: randomUUID() }, headers: { "fenceline-waited-ms": "-1" }, timeoutMs: 10_000 });
+    const invalid = await http.send({
+      method: "POST",
+      path: `${pathOf(mine)}/acquire`,
+      body: { attempt: randomUUID() },
+      headers: { "fenceline-waited-ms": "-1" },
+      timeoutMs: 10_000,
+    });
     expect(invalid).toMatchObject({ status: 400, body: { field: "fenceline-waited-ms" } });
   });
 });

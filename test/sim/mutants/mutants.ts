@@ -49,7 +49,12 @@ const effect = (name: string, says: string, ...edits: Edit[]): Mutant => ({
 
 const task = (name: string, says: string, ...edits: Edit[]): Mutant => ({ name, kind: "task", says, edits });
 
-const liveness = (name: string, says: string, ...edits: Edit[]): Mutant => ({ name, kind: "liveness", says, edits });
+const liveness = (name: string, says: string, ...edits: Edit[]): Mutant => ({
+  name,
+  kind: "liveness",
+  says,
+  edits,
+});
 
 /** A boundary that says yes and hears nothing. */
 const deaf = (guarded: string) =>
@@ -578,18 +583,40 @@ export const mutants: readonly Mutant[] = [
       'write(resource, step.sequence, step.status, signal).catch(() => {});\n      const written = { outcome: "ok" } as WriteResult<FencedSequence>;\n      if (written.outcome === "ok") return { outcome: "reserved"',
     ),
   ),
-  liveness("departed-waiter-blocks", "a waiter that timed out or disconnected blocks the queue until its entry expires",
-    edit("src/coordinator/wait-queue.ts", "earlier().filter(({ polls }) => polls > 0).length", "earlier().length")),
-  liveness("replica-starves", "a replica ignores the waiters of other replicas",
-    edit("src/coordinator/turns.ts", " && !peers?.hasEarlier(key, ticket.waiter)", "")),
-  liveness("position-lost", "a waiter whose next poll reaches another replica starts at the end of the queue",
-    edit("src/coordinator/coordinator.ts", "-(call.waitedMs ?? 0)", "0")),
-  liveness("abandoned-grant", "a caller that aborts during the commit remains the holder",
-    edit("src/holder/holder.ts", "maybeCommitted ||= mayHaveCommitted(reply);", "")),
-  liveness("short-lease", "work starts with whatever the long poll left of the lease",
-    edit("src/core/hold.ts", " && until - now >= configuredMs / 2", "")),
-  liveness("short-first-lease", "work starts on the first 15 s of a much longer lease duration",
-    edit("src/core/hold.ts", "configuredMs / 2", "termMs / 2")),
+  liveness(
+    "departed-waiter-blocks",
+    "a waiter that timed out or disconnected blocks the queue until its entry expires",
+    edit(
+      "src/coordinator/wait-queue.ts",
+      "earlier().filter(({ polls }) => polls > 0).length",
+      "earlier().length",
+    ),
+  ),
+  liveness(
+    "replica-starves",
+    "a replica ignores the waiters of other replicas",
+    edit("src/coordinator/turns.ts", " && !peers?.hasEarlier(key, ticket.waiter)", ""),
+  ),
+  liveness(
+    "position-lost",
+    "a waiter whose next poll reaches another replica starts at the end of the queue",
+    edit("src/coordinator/coordinator.ts", "-(call.waitedMs ?? 0)", "0"),
+  ),
+  liveness(
+    "abandoned-grant",
+    "a caller that aborts during the commit remains the holder",
+    edit("src/holder/holder.ts", "maybeCommitted ||= mayHaveCommitted(reply);", ""),
+  ),
+  liveness(
+    "short-lease",
+    "work starts with whatever the long poll left of the lease",
+    edit("src/core/hold.ts", " && until - now >= configuredMs / 2", ""),
+  ),
+  liveness(
+    "short-first-lease",
+    "work starts on the first 15 s of a much longer lease duration",
+    edit("src/core/hold.ts", "configuredMs / 2", "termMs / 2"),
+  ),
   effect(
     "resend_unknown",
     "an unknown effect is sent again only while the other side remembers its key",

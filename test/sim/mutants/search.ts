@@ -21,7 +21,12 @@ export const searchSeeds = async (
 ): Promise<Killed | undefined> => {
   const { stdout } = await promisify(execFile)(
     "node",
-    ["--import", "./test/sim/mutants/patch.ts", "test/sim/mutants/kill.ts", ...[first, last, step].map(String)],
+    [
+      "--import",
+      "./test/sim/mutants/patch.ts",
+      "test/sim/mutants/kill.ts",
+      ...[first, last, step].map(String),
+    ],
     { cwd: root, env: { ...process.env, FENCELINE_MUTANT: name } },
   );
   return (JSON.parse(stdout) as Killed | null) ?? undefined;
