@@ -1,23 +1,31 @@
-# The one image: controller, coordinator, agent and command line. Built from a checkout after `npm ci`:
+# One image for the controller, gateway, agent and CLI. It builds from a fresh clone:
 #
-#     docker build -t fenceline .      or podman build, or buildah bud
+#     docker build -t fenceline .      (or podman build, buildah bud)
 #
-# BASE needs Node 24 as `node` on its PATH and nothing else: no shell, no package manager, no network.
+# BUILDER needs Node 24 and npm. BASE needs only Node 24, as `node` on its PATH.
+ARG BUILDER=docker.io/library/node:24-slim
 ARG BASE=docker.io/library/node:24-slim
 
-FROM ${BASE} AS build
+# The bundle is plain JavaScript and the last stage runs no command, so cross-builds need no emulation.
+FROM --platform=$BUILDPLATFORM ${BUILDER} AS dependencies
 WORKDIR /build
+COPY .npmrc package.json package-lock.json ./
+COPY test/tools/package.json test/tools/
+RUN ["npm", "ci", "--ignore-scripts", "--workspaces=false"]
+
+FROM --platform=$BUILDPLATFORM dependencies AS build
 COPY . .
-RUN ["node", "node_modules/rolldown/bin/cli.mjs", "--config"]
+RUN ["node", "node_modules/rolldown/bin/cli.mjs", "--config", "--environment", "ESM_ONLY:1"]
 
 FROM ${BASE}
 ARG VERSION=0.0.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="fenceline" \
-      org.opencontainers.image.description="Fencing tokens for Kubernetes, from the Lease to the resource that refuses a stale write" \
+      org.opencontainers.image.description="Fencing tokens for Kubernetes, from the Lease to the resource that rejects a stale write" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
+COPY --from=build /build/LICENSE /build/dist/THIRD-PARTY-NOTICES.txt /licenses/
 WORKDIR /app
 COPY --from=build /build/package.json ./
 COPY --from=build /build/bin ./bin

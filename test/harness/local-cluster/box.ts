@@ -5,6 +5,7 @@ import { buildTools } from "./build.ts";
 import { findAssets } from "./api.ts";
 import { ClusterError, childEnvironment, moduleFolder } from "./config.ts";
 import { cgroupOf, makeLabFolder, removeLab } from "./folder.ts";
+import { buildDependencyLayer } from "./image.ts";
 import { type ProcessId, identify, until } from "./process.ts";
 import { describeMissing, missing } from "./requirements.ts";
 
@@ -40,6 +41,7 @@ export const startBox = async (command: readonly string[], options: BoxOptions =
   if (lacking.length > 0) throw new ClusterError(describeMissing(lacking));
   await findAssets();
   await buildTools();
+  await buildDependencyLayer();
   const folder = await makeLabFolder(options.id);
   const env = {
     ...childEnvironment(options.env),

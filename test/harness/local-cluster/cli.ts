@@ -16,6 +16,7 @@ import type { LabState } from "./lab.ts";
 import { startNodes } from "./nodes.ts";
 import { type ProcessId, ended, signal, until } from "./process.ts";
 import { describeMissing, missing } from "./requirements.ts";
+import { shellEnvironment } from "./shell.ts";
 
 /** The one cluster that `up` starts, as its file `up.json` says. */
 interface Up {
@@ -132,17 +133,7 @@ const kubectl = async (args: string[]): Promise<void> => {
 
 const shell = async (): Promise<void> => {
   const state = readUp();
-  const tools = state.nodes > 0 ? [path.dirname((await buildTools()).helm)] : [];
-  const { access } = state.lab;
-  const env = {
-    ...childEnvironment(),
-    KUBECONFIG: access.kubeconfig,
-    KUBECACHEDIR: path.join(access.cache, "kubectl-cache"),
-    HELM_CACHE_HOME: access.cache,
-    HELM_CONFIG_HOME: access.cache,
-    HELM_DATA_HOME: access.cache,
-    PATH: [path.dirname(access.kubectl), ...tools, process.env["PATH"] ?? "", "/usr/sbin:/sbin"].join(":"),
-  };
+  const env = await shellEnvironment(state.lab.access, { helm: state.nodes > 0 });
   const speaks = state.nodes > 0 ? "kubectl and helm speak" : "kubectl speaks";
   console.error(`${speaks} to the test cluster here; exit ends this shell, the cluster stays up`);
   process.exitCode = await run(reaching(state, [process.env["SHELL"] || "/bin/sh"]), { env });
@@ -184,7 +175,8 @@ Examples:
   npm run cluster -- down
 
 Nodes have the images busybox:1, localhost/pause:1 and ${repository}:${tag}, built from this checkout:
-there is no way out to a registry. In the shell, helm install works as docs/getting-started/installation.md prints it.
+there is no way out to a registry. In the shell, follow docs/getting-started/first-job.md with
+IMAGE_REPOSITORY=${repository}.
 No kubeconfig of yours is read or changed.`,
   )
   .enablePositionalOptions()

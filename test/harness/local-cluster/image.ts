@@ -1,112 +1,145 @@
 /**
- * The image of the project, built from its Dockerfile by buildah, on a base that is made of this machine: Node from npm
- * and the libraries it is linked with. Nothing is pulled. Built once for each content.
+ * Builds the project's Dockerfile with buildah. No image is pulled: the base images are assembled from this machine's
+ * Node, npm and shared libraries. Results are cached by content.
  */
 import { createHash } from "node:crypto";
-import { copyFileSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import path from "node:path";
 import { cached, type Say, sayToStderr, withProgress } from "./build.ts";
-import { exec } from "./exec.ts";
+import { ClusterError } from "./config.ts";
+import { ExecError, exec } from "./exec.ts";
+import { copyLibraries } from "./images.ts";
+import { withLock } from "./lock.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
 
-/** Name of the image without a tag. The policy that looks at agents knows it too. */
+/** The chart's default image repository. */
 export const repository = "ghcr.io/fenceline/fenceline";
 
-/** What the Dockerfile can see. */
-const sources = (): string[] =>
-  globSync(
-    [
-      "Dockerfile",
-      ".dockerignore",
-      "bin/**/*",
-      "docs/runbook/*.md",
-      "src/**/*",
-      "package*.json",
-      "rolldown.config.ts",
-      "tsconfig.json",
-    ],
-    { cwd: root, withFileTypes: true },
-  )
-    .filter((entry) => entry.isFile() && !entry.name.endsWith(".test.ts"))
-    .map((entry) => path.relative(root, path.join(entry.parentPath, entry.name)))
-    .toSorted();
+/** File contents by relative path. */
+type Files = Record<string, string>;
 
-const digest = (files: readonly string[]): string => {
-  const hash = createHash("sha256");
-  for (const file of files) hash.update(`${file}\0`).update(readFileSync(path.join(root, file)));
-  return hash.digest("hex");
+const readFiles = (patterns: readonly string[]): Files =>
+  Object.fromEntries(
+    globSync(["Dockerfile", ".dockerignore", ...patterns], { cwd: root, withFileTypes: true })
+      .filter((entry) => entry.isFile() && !entry.name.endsWith(".test.ts"))
+      .map((entry) => path.resolve(root, entry.parentPath, entry.name))
+      .toSorted()
+      .map((file) => [path.relative(root, file), readFileSync(file, "utf8")]),
+  );
+
+/** The files that .dockerignore allows. The build gets a copy of only these, so the cache key covers every input. */
+const readContext = (): Files => {
+  const allowed = readFileSync(path.join(root, ".dockerignore"), "utf8").match(/(?<=^!).+/gm) ?? [];
+  return readFiles(allowed.flatMap((entry) => [entry, `${entry}/**/*`]));
 };
 
-/** The Node of this checkout, and every library that it and the bundler are linked with. */
-const baseFiles = async (): Promise<{ node: string; libraries: string[] }> => {
-  const node = process.execPath;
-  const bundler = globSync(path.join(root, "node_modules/@rolldown/binding-*/*.node"));
-  const linked = await Promise.all([node, ...bundler].map((program) => exec("ldd", [program])));
-  const libraries = linked.join("").matchAll(/(\/\S+) \(0x/g);
-  return { node, libraries: [...new Set(Array.from(libraries, ([, file = ""]) => file))] };
-};
-
-const buildah = (storage: string, args: readonly string[]): Promise<string> =>
-  exec("buildah", [
-    "--storage-driver",
-    "overlay",
-    "--root",
-    path.join(storage, "root"),
-    "--runroot",
-    path.join(storage, "run"),
-    ...args,
-  ]);
-
-/** Files and users that a program expects of a system. */
-const writeBase = (folder: string, { node, libraries }: Awaited<ReturnType<typeof baseFiles>>): void => {
-  const put = (from: string, to: string) => {
-    const target = path.join(folder, "base", to);
-    mkdirSync(path.dirname(target), { recursive: true });
-    copyFileSync(from, target);
-  };
-  put(node, "usr/local/bin/node");
-  for (const library of libraries) put(library, library);
-  for (const [file, text] of Object.entries({
-    "etc/passwd": "root:x:0:0::/root:/bin/false\nnonroot:x:65532:65532::/home/nonroot:/bin/false\n",
-    "etc/group": "root:x:0:\nnonroot:x:65532:\n",
-    "etc/nsswitch.conf": "hosts: files dns\n",
-    "tmp/.keep": "",
-  })) {
-    mkdirSync(path.dirname(path.join(folder, "base", file)), { recursive: true });
-    writeFileSync(path.join(folder, "base", file), text);
+const writeFiles = (folder: string, files: Files, mode = 0o644): void => {
+  for (const [file, text] of Object.entries(files)) {
+    mkdirSync(path.dirname(path.join(folder, file)), { recursive: true });
+    writeFileSync(path.join(folder, file), text, { mode });
   }
-  writeFileSync(
-    path.join(folder, "Containerfile"),
-    "FROM scratch\nCOPY base /\nENV PATH=/usr/local/bin:/usr/bin:/bin\n",
+};
+
+const digest = (files: Files): string => createHash("sha256").update(JSON.stringify(files)).digest("hex");
+
+const buildah = (storage: string, ...args: string[]): Promise<string> =>
+  exec("buildah", [
+    "--storage-driver=overlay",
+    `--root=${storage}/root`,
+    `--runroot=${storage}/run`,
+    ...args,
+  ]).catch((error: unknown) => {
+    throw error instanceof ExecError ? new ClusterError(`buildah ${args[0]} failed: ${error.stderr}`) : error;
+  });
+
+const [base, builder] = ["localhost/fenceline-base:1", "localhost/fenceline-builder:1"];
+const bud = ["bud", "--isolation=chroot", "--pull-never"];
+
+/** Builds the Dockerfile in a clean directory that holds only `files`. */
+const buildDockerfile = async (storage: string, files: Files, ...flags: string[]): Promise<void> => {
+  const context = path.join(storage, "context");
+  await rm(context, { recursive: true, force: true });
+  writeFiles(context, files);
+  const images = [`--build-arg=BASE=${base}`, `--build-arg=BUILDER=${builder}`];
+  await buildah(storage, ...bud, "--layers", ...images, ...flags, context);
+};
+
+const npmConfig = async (key: string) => (await exec("npm", ["config", "get", key], { cwd: root })).trim();
+
+/** The base image has Node. The builder adds npm, set up for this machine's registry, and the bundler's libraries. */
+const buildBaseImages = async (storage: string): Promise<void> => {
+  const context = path.join(storage, "context");
+  const copy = (from: string, to: string) =>
+    cpSync(from, path.join(context, to), { recursive: true, dereference: true });
+  copy(process.execPath, "base/usr/local/bin/node");
+  await copyLibraries(path.join(context, "base"), [process.execPath]);
+  await copyLibraries(
+    path.join(context, "builder"),
+    globSync(`${root}/node_modules/@rolldown/binding-*-gnu/*.node`),
+  );
+  const npmCli = realpathSync((await exec("sh", ["-c", "command -v npm"])).trim());
+  copy(path.join(npmCli, "../.."), "builder/npm");
+  writeFiles(
+    context,
+    { "builder/usr/local/bin/npm": '#!/usr/local/bin/node\nrequire("/npm/bin/npm-cli.js");\n' },
+    0o755,
+  );
+  const npmrc = [`registry=${await npmConfig("registry")}`, "prefer-offline=true", "update-notifier=false"];
+  const caFile = [await npmConfig("cafile"), process.env["NODE_EXTRA_CA_CERTS"] ?? ""].find(existsSync);
+  if (caFile !== undefined) {
+    copy(caFile, "builder/etc/npm-ca.crt");
+    npmrc.push("cafile=/etc/npm-ca.crt");
+  }
+  writeFiles(context, {
+    "base/etc/passwd": "root:x:0:0::/root:/bin/false\nnonroot:x:65532:65532::/home/nonroot:/bin/false\n",
+    "base/etc/group": "root:x:0:\nnonroot:x:65532:\n",
+    "base/etc/nsswitch.conf": "hosts: files dns\n",
+    "base/tmp/.keep": "",
+    "builder/root/.npmrc": npmrc.join("\n"),
+    "base.containerfile": "FROM scratch\nCOPY base /\nENV PATH=/usr/local/bin:/usr/bin:/bin\n",
+    "builder.containerfile": `FROM ${base}\nCOPY builder /\n`,
+  });
+  for (const [name, image] of Object.entries({ base, builder }))
+    await buildah(storage, ...bud, `--file=${context}/${name}.containerfile`, `--tag=${image}`, context);
+};
+
+/**
+ * Builds the Dockerfile's `npm ci` stage and returns the buildah storage that caches it. This is the only stage that
+ * needs a network, so it runs before a box starts.
+ */
+export const buildDependencyLayer = (say: Say = sayToStderr): Promise<string> => {
+  const files = readFiles([".npmrc", "package*.json", "test/tools/package.json"]);
+  const parts = [digest(files), process.version, process.arch, readFileSync(import.meta.filename, "utf8")];
+  return cached("layers", parts, say, (storage) =>
+    withProgress("installing the image's build dependencies", say, async () => {
+      await buildBaseImages(storage);
+      const downloads = `--volume=${await npmConfig("cache")}:/root/.npm`;
+      await buildDockerfile(
+        storage,
+        files,
+        "--target=dependencies",
+        "--tag=localhost/dependencies:1",
+        downloads,
+      );
+    }),
   );
 };
 
-/** Builds the image with this tag. Returns a docker archive. */
+/** Builds the image with this tag. Returns the path of a Docker archive. */
 export const buildImage = async (tag: string, say: Say = sayToStderr): Promise<string> => {
-  const base = await baseFiles();
-  const own = readFileSync(import.meta.filename, "utf8");
-  const parts = [digest(sources()), process.version, process.arch, ...base.libraries, tag, own];
-  const folder = await cached("image", parts, say, (folder) =>
-    withProgress(`building the image ${tag}`, say, async () => {
-      const storage = path.join(folder, "storage");
-      writeBase(folder, base);
-      const bud = ["bud", "--isolation", "chroot", "--quiet"];
-      await buildah(storage, [...bud, "-t", "localhost/fenceline-base:1", folder]);
-      const name = `${repository}:${tag}`;
-      const settings = ["BASE=localhost/fenceline-base:1", `VERSION=${tag}`];
-      const given = settings.flatMap((setting) => ["--build-arg", setting]);
-      await buildah(storage, [...bud, ...given, "-t", name, root]);
-      await buildah(storage, [
-        "push",
-        "--quiet",
-        name,
-        `docker-archive:${path.join(folder, "image.tar")}:${name}`,
-      ]);
-      for (const idle of [storage, path.join(folder, "base")])
-        await rm(idle, { recursive: true, force: true });
-    }),
+  const storage = await buildDependencyLayer(say);
+  const files = readContext();
+  const name = `${repository}:${tag}`;
+  const folder = await cached("image", [storage, digest(files), tag], say, (folder) =>
+    withProgress(`building the image ${tag}`, say, () =>
+      withLock(`${storage}.lock`, async () => {
+        await buildDockerfile(storage, files, `--build-arg=VERSION=${tag}`, `--tag=${name}`);
+        await buildah(storage, "push", "--quiet", name, `docker-archive:${folder}/image.tar:${name}`);
+        await buildah(storage, "rmi", "--prune");
+      }),
+    ),
   );
   return path.join(folder, "image.tar");
 };

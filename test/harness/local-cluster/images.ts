@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { copyFile, cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { exec } from "./exec.ts";
 
@@ -72,17 +72,39 @@ export const writeImages = (target: string): Promise<void> =>
     ],
   );
 
-/** Writes what our examples use of the image `postgres:17`: a shell, and this `psql` with its libraries. */
-export const writePostgresClient = async (target: string, psql: string): Promise<void> => {
-  const libraries = (await exec("ldd", [psql])).matchAll(/(\/\S+) \(0x/g);
+const copyInto = (root: string, file: string) =>
+  cp(file, path.join(root, file), { recursive: true, dereference: true });
+
+/** Copies the shared libraries that `programs` link against to the same paths under `root`. */
+export const copyLibraries = async (root: string, programs: readonly string[]): Promise<void> => {
+  const libraries = (await exec("ldd", programs)).match(/\/\S+(?= \(0x)/g);
+  for (const library of new Set(libraries)) await copyInto(root, library);
+};
+
+/** Like the official image: local connections are trusted, and remote ones need a password. */
+const startPostgres = `set -e
+mkdir -p /data /var/run/postgresql
+chown 999:999 /data /var/run/postgresql
+echo "$POSTGRES_PASSWORD" > /password
+as_postgres="/usr/bin/setpriv --reuid=999 --regid=999 --clear-groups"
+$as_postgres initdb -D /data --pwfile=/password --auth=trust --encoding=UTF8 --no-sync
+echo "host all all all scram-sha-256" >> /data/pg_hba.conf
+exec $as_postgres postgres -D /data -c listen_addresses='*' -c jit=off`;
+
+/** Writes a stand-in for the image `postgres:17` from the Debian PostgreSQL server and clients in `bin`. */
+export const writePostgresImage = async (target: string, bin: string): Promise<void> => {
+  const names = ["postgres", "initdb", "psql", "pg_isready", "../lib/plpgsql.so", "../lib/dict_snowball.so"];
+  const programs = [...names.map((name) => path.join(bin, name)), "/usr/bin/setpriv", "/usr/bin/locale"];
+  const share = (await exec(path.join(bin, "pg_config"), ["--sharedir"])).trim();
   const fill = async (root: string) => {
-    await copyFile(psql, path.join(root, "bin/psql"));
-    for (const [, library = ""] of libraries) {
-      await mkdir(path.join(root, path.dirname(library)), { recursive: true });
-      await copyFile(library, path.join(root, library));
-    }
+    for (const file of [...programs, share, "/usr/share/zoneinfo/UTC"]) await copyInto(root, file);
+    await copyLibraries(root, programs);
+    await mkdir(path.join(root, "etc"));
+    await writeFile(
+      path.join(root, "etc/passwd"),
+      "root:x:0:0::/:/bin/sh\npostgres:x:999:999::/data:/bin/sh\n",
+    );
   };
-  await writeArchive(target, fill, [
-    { names: ["docker.io/library/postgres:17"], config: { Env, Cmd: ["sh"] } },
-  ]);
+  const config = { Env: [`PATH=/bin:/usr/bin:${bin}`], Cmd: ["sh", "-c", startPostgres] };
+  await writeArchive(target, fill, [{ names: ["docker.io/library/postgres:17"], config }]);
 };

@@ -60,9 +60,9 @@ export class Node {
     const rule = `FORWARD --source ${boxAddress} --protocol tcp --destination-port ${port} --jump DROP`.split(
       " ",
     );
-    await this.#inside("iptables", "--insert", ...rule);
+    await this.run("iptables", "--insert", ...rule);
     return this.#home.faults.add(`port ${port} closed on ${this.name}`, () =>
-      this.#inside("iptables", "--delete", ...rule),
+      this.run("iptables", "--delete", ...rule),
     );
   }
 
@@ -93,7 +93,7 @@ export class Node {
   async load(archive: string): Promise<void> {
     const name = path.basename(archive);
     await copyFile(archive, path.join(this.#folder, name));
-    await this.#inside("ctr", "--namespace=k8s.io", "images", "import", `/run/node/${name}`);
+    await this.run("ctr", "--namespace=k8s.io", "images", "import", `/run/node/${name}`);
     await rm(path.join(this.#folder, name));
   }
 
@@ -147,7 +147,8 @@ export class Node {
   }
 
   /** Runs a program on it. */
-  async #inside(...command: string[]): Promise<void> {
+  /** Runs a command in the node's namespaces. */
+  async run(...command: string[]): Promise<void> {
     const id = this.#process;
     if (id === undefined) throw new ClusterError(`${this.name} is not running`);
     await exec("nsenter", [`--target=${id.pid}`, "--mount", "--net", "--pid", "--", ...command]);

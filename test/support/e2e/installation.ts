@@ -10,7 +10,7 @@ import { ExecError, exec } from "../../harness/local-cluster/exec.ts";
 import { type Fault, Faults } from "../../harness/local-cluster/faults.ts";
 import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
 import { buildImage } from "../../harness/local-cluster/image.ts";
-import { writePostgresClient } from "../../harness/local-cluster/images.ts";
+import { writePostgresImage } from "../../harness/local-cluster/images.ts";
 import { clientPrograms } from "../../harness/postgres-servers/installed.ts";
 
 const chart = path.join(import.meta.dirname, "../../../charts/fenceline");
@@ -43,7 +43,7 @@ export const loadImage = async (lab: NodesLab, tag: string): Promise<void> => {
 export const loadPostgresClient = async (lab: NodesLab): Promise<void> => {
   const folder = await mkdtemp(path.join(tmpdir(), "fenceline-psql-"));
   const archive = path.join(folder, "postgres.tar");
-  await writePostgresClient(archive, path.join(clientPrograms(), "psql"));
+  await writePostgresImage(archive, clientPrograms());
   for (const node of lab.nodes) await node.load(archive);
   await rm(folder, { recursive: true });
 };
