@@ -1,15 +1,15 @@
-/** The story on a real API server, without pods: etcd, controller and PostgreSQL as processes on this machine's loopback. */
+/** Runs the scenario without pods: etcd, the API server, the controller and PostgreSQL are local processes. */
 import { systemAccount, systemNamespace } from "../../src/api/names.ts";
 import { startApi } from "../../test/harness/local-cluster/api.ts";
 import { install, startController, workerToken } from "../../test/support/fenceline/install.ts";
 import { makeLab } from "../../test/harness/postgres-servers/lab.ts";
 import { startServer } from "../../test/harness/postgres-servers/server.ts";
 import { columns, command, indented, run, step, until } from "./screen.ts";
-import { leaseSeconds, play, resource } from "./story.ts";
+import { leaseSeconds, runScenario, resource } from "./scenario.ts";
 
 const namespace = "shop";
 
-/** What a person applies: the login of the controller, which it may read, the resource, and the task that needs it. */
+/** The controller's database Secret, permission to read it, the resource and its task. */
 const manifests = (url: string): object[] => [
   { apiVersion: "v1", kind: "Secret", metadata: { name: "orders-db", namespace }, stringData: { url } },
   {
@@ -45,14 +45,14 @@ const manifests = (url: string): object[] => [
   },
 ];
 
-export const playOnApiServer = async (): Promise<void> => {
-  step("A real API server with etcd, and a real PostgreSQL, on this machine only");
+export const runOnApiServer = async (): Promise<void> => {
+  step("Start etcd, the API server and PostgreSQL locally");
   await using lab = await startApi();
   await using folder = await makeLab();
   await using server = await startServer(folder);
   indented(`ready at ${lab.server} and 127.0.0.1:${server.port}`);
 
-  step("Fenceline: definitions, policies, roles, and the controller as its own service account");
+  step("Install the CRDs, policies and roles, and start the controller");
   command("kubectl apply -f crds/ -f deploy/rbac/ -f deploy/policies/ && fenceline controller --config …");
   await install(lab);
   const controller = await startController(lab);
@@ -60,7 +60,7 @@ export const playOnApiServer = async (): Promise<void> => {
   const kubectl = (...args: string[]) => lab.kubectl([...args, "-n", namespace]);
   try {
     await lab.kubectl(["create", "namespace", namespace]);
-    await play({
+    await runScenario({
       url: server.url(),
       async access(worker) {
         const tokenFile = await workerToken(lab, namespace, worker);
@@ -75,11 +75,11 @@ export const playOnApiServer = async (): Promise<void> => {
         await lab.apply(...manifests(server.url()));
         await kubectl("wait", "fr/orders", "--for=jsonpath={.status.guarantee}=Fenced", "--timeout=30s");
       },
-      async remembers(reasons) {
+      async showStatus(reasons) {
         const events = () => kubectl("get", "events", "--sort-by=.metadata.creationTimestamp", "-o", columns);
         await until("the events", 60_000, async () => {
-          const told = await events();
-          return reasons.every((reason) => told.includes(reason));
+          const listed = await events();
+          return reasons.every((reason) => listed.includes(reason));
         });
         command("kubectl get fr,ft,events -n shop");
         indented(await kubectl("get", "fr"));

@@ -1,19 +1,23 @@
 /**
- * `npm run demo`: two workers, one row. The holder is paused, the other takes over, the first wakes up and writes, and a
- * real PostgreSQL refuses. With `--cluster` in pods, where this machine can run them. Nothing of it is left afterwards.
+ * `npm run demo`: two workers share one row. The holder is paused, the other worker takes over, and PostgreSQL rejects
+ * the write that the first one makes when it resumes.
  */
 import { parseArgs } from "node:util";
-import { playHere } from "./local.ts";
-import { indented, step, stop, Stopped } from "./screen.ts";
+import { runLocally } from "./local.ts";
+import { indented, step, Stopped, trapInterrupts } from "./screen.ts";
 
-const help = `npm run demo -- [--cluster] [--setup]
+const help = `npm run demo -- [--kind [--keep] | --cluster [--setup]]
 
-  --cluster  in pods of a real Kubernetes, which this machine builds at the first run
-  --setup    with it: install the Debian packages that are missing`;
+  --kind     run in pods on a new kind cluster (needs docker, kind, kubectl and helm)
+  --keep     with --kind: keep the cluster afterwards
+  --cluster  run in pods on a Kubernetes built from source (needs Linux, root and Go)
+  --setup    with --cluster: install missing Debian packages`;
 
 const main = async (): Promise<number> => {
   const { values } = parseArgs({
     options: {
+      kind: { type: "boolean", default: false },
+      keep: { type: "boolean", default: false },
       cluster: { type: "boolean", default: false },
       setup: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
@@ -23,15 +27,21 @@ const main = async (): Promise<number> => {
     console.log(help);
     return 0;
   }
+  if (values.kind && values.cluster) throw new Error("use either --kind or --cluster");
+  if (values.keep && !values.kind) throw new Error("--keep requires --kind");
   if (values.cluster) {
-    const { playOnCluster } = await import("./cluster.ts");
-    return playOnCluster(values.setup);
+    const { runOnCluster } = await import("./cluster.ts");
+    return runOnCluster(values.setup);
   }
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, stop);
-  process.stdout.on("error", stop);
-  await playHere();
-  step("Gone: no process and no file is left");
-  indented("Try it yourself: npx fenceline dev. The same in pods: npm run demo -- --cluster");
+  trapInterrupts();
+  if (values.kind) {
+    const { runOnKind } = await import("./kind.ts");
+    await runOnKind(values.keep);
+    return 0;
+  }
+  await runLocally();
+  step("Done. All demo processes and files have been removed");
+  indented("Next: npx fenceline dev, or run the demo in pods with npm run demo -- --kind");
   return 0;
 };
 

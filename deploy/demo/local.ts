@@ -1,4 +1,4 @@
-/** The story on `fenceline dev`: no cluster, and a PostgreSQL that npm brought along. */
+/** Runs the scenario on `fenceline dev`, without a cluster. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -9,10 +9,10 @@ import type { DevEvent } from "../../src/dev/server.ts";
 import type { DevServer } from "../../src/runtime/dev-server.ts";
 import { columns } from "../../src/cli/output/text.ts";
 import { command, fenceline, indented, run, step, unlessStopped, until } from "./screen.ts";
-import { leaseSeconds, play, resource } from "./story.ts";
+import { leaseSeconds, runScenario, resource } from "./scenario.ts";
 
-export const playHere = async (): Promise<void> => {
-  step("Fenceline and a real PostgreSQL, on this machine alone");
+export const runLocally = async (): Promise<void> => {
+  step("Start Fenceline and PostgreSQL locally");
   command("fenceline dev --postgres");
   const folder = mkdtempSync(path.join(tmpdir(), "fenceline-demo-"));
   const env = { FENCELINE_DEV: folder };
@@ -20,7 +20,7 @@ export const playHere = async (): Promise<void> => {
   const dev = spawn(process.execPath, [fenceline, ...flags], {
     env: { ...process.env, ...env },
     stdio: ["ignore", "pipe", "inherit"],
-    // Ctrl-C is for this process, which ends it.
+    // Ctrl-C must reach only the demo, which stops the server after the workers.
     detached: true,
   });
   const ended = once(dev, "exit");
@@ -43,11 +43,11 @@ export const playHere = async (): Promise<void> => {
     });
     const { server, databaseUrlFile = "" } = await unlessStopped(serving);
     indented(`coordinator ${server}`);
-    await play({
+    await runScenario({
       url: readFileSync(databaseUrlFile, "utf8"),
       access: async () => ({ flags: [], env }),
       declare: async () => {},
-      async remembers(reasons) {
+      async showStatus(reasons) {
         await until("the events", 60_000, () =>
           reasons.every((reason) => events.some((event) => event.reason === reason)),
         );

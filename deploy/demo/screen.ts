@@ -1,4 +1,4 @@
-/** What the demo shows. */
+/** Console output and polling helpers for the demo. */
 import { execFileSync } from "node:child_process";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -9,28 +9,35 @@ export const fenceline = path.join(import.meta.dirname, "../../bin/fenceline.js"
 const stopping = Promise.withResolvers<never>();
 stopping.promise.catch(() => undefined);
 
-/** Ctrl-C, a closed terminal, or a reader that has seen enough. */
+/** The demo was interrupted by Ctrl-C, a closed terminal or a closed pipe. */
 export class Stopped extends Error {}
-export const stop = (): void => stopping.reject(new Stopped("stopped"));
+const stop = (): void => stopping.reject(new Stopped("stopped"));
 
-/** Rejects with {@link Stopped} as soon as somebody stops the demo: what was begun is ended then. */
+/** Turns interruptions into {@link Stopped} rejections instead of an immediate exit. */
+export const trapInterrupts = (): void => {
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, stop);
+  process.stdout.on("error", stop);
+};
+
+/** Rejects with {@link Stopped} when the demo is interrupted, so that the caller can clean up. */
 export const unlessStopped = <T>(work: Promise<T>): Promise<T> => Promise.race([work, stopping.promise]);
 
-/** What `probe` finds, as soon as it finds something. */
+/** Polls `probe` until it returns a value. */
 export const until = async <T>(
   what: string,
   timeoutMs: number,
   probe: () => T | undefined | false | Promise<T | undefined | false>,
+  intervalMs = 20,
 ): Promise<T> => {
   for (const end = performance.now() + timeoutMs; ; ) {
     const found = await probe();
     if (found !== undefined && found !== false) return found;
-    if (performance.now() > end) throw new Error(`${what}: not within ${timeoutMs / 1000} s`);
-    await sleep(20);
+    if (performance.now() > end) throw new Error(`timed out after ${timeoutMs / 1000} s waiting for ${what}`);
+    await unlessStopped(sleep(intervalMs));
   }
 };
 
-/** Events as a story. */
+/** kubectl output format for events. */
 export const columns =
   "custom-columns=TYPE:.type,REASON:.reason,OBJECT:.involvedObject.name,MESSAGE:.message";
 
@@ -43,7 +50,7 @@ export const step = (text: string): void => {
   console.log(`\n${styleText("bold", `${count}. ${text}`)} ${styleText("dim", `(${seconds.trim()} s)`)}`);
 };
 
-/** What a person would type for it. */
+/** Prints the equivalent shell command. */
 export const command = (text: string): void => console.log(styleText("dim", `   $ ${text}`));
 export const indented = (text: string): void => console.log(text.trimEnd().replaceAll(/^/gm, "   "));
 
@@ -54,7 +61,7 @@ export const table = (rows: Record<string, unknown>[]): void => {
   for (const line of lines) indented(line.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join("   "));
 };
 
-/** A command of ours, run as a person would. */
+/** Runs the Fenceline CLI and prints its output. */
 export const run = (args: string[], env: Record<string, string>): void =>
   indented(
     execFileSync(process.execPath, [fenceline, ...args], {

@@ -1,20 +1,16 @@
-/**
- * A program that does guarded work: it takes its time, writes once with the token that it was given, has its packer paid by a
- * provider that cannot compare tokens, and tells its task how far it has come.
- */
+/** The demo's worker: writes one row with its token, calls a payment provider and saves a task checkpoint. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "pg";
-import { runEffect } from "../../src/client/effect.ts";
-import { StaleToken } from "../../src/client/refusal.ts";
+import { runEffect, StaleToken } from "../../src/client/index.ts";
 
 const { FENCELINE_TOKEN: token = "", FENCELINE_RESOURCE: resource = "" } = process.env;
 const { WORKER: name, WORK_SECONDS, PROVIDER_URL: provider = "" } = process.env;
 const { FENCELINE_CHECKPOINT_URL: task = "" } = process.env;
-// Who loses the right is told to stop, and may finish its sentence.
+// Ignore the stop request on lease loss, to show that safety does not depend on it.
 process.on("SIGTERM", () => {});
 const client = new Client({ connectionString: process.env["DATABASE_URL"] });
 await client.connect();
-console.log(`packs order 1, with token ${token} (pid ${process.pid})`);
+console.log(`packing order 1 with token ${token} (pid ${process.pid})`);
 await sleep(Number(WORK_SECONDS) * 1000);
 try {
   await client.query(
@@ -24,7 +20,7 @@ try {
   console.log(`wrote "packed by ${name}" with token ${token}`);
 } catch (error) {
   if (!(error instanceof Error && "code" in error && "detail" in error)) throw error;
-  console.log(`REFUSED by the database: ${String(error.code)} ${error.message} ${String(error.detail)}`);
+  console.log(`REJECTED by the database: ${String(error.code)} ${error.message} ${String(error.detail)}`);
   process.exitCode = 5;
 }
 try {
@@ -33,13 +29,13 @@ try {
     const { status } = await fetch(provider, { method: "POST", headers: { "idempotency-key": key } });
     return status;
   });
-  console.log(`was paid for it by the provider`);
+  console.log(`was paid by the provider`);
 } catch (error) {
   if (!(error instanceof StaleToken)) throw error;
-  console.log(`REFUSED by the ledger: the payment with token ${token} never left`);
+  console.log(`REJECTED by the ledger: the payment with token ${token} was not sent`);
   process.exitCode = 5;
 }
-const said = await fetch(task, { method: "POST", body: "order 1 is packed" });
-if (said.ok) console.log("told the task that order 1 is packed");
-else console.log(`REFUSED by the task: what comes with token ${token} does not count any more`);
+const response = await fetch(task, { method: "POST", body: "order 1 is packed" });
+if (response.ok) console.log("saved checkpoint: order 1 is packed");
+else console.log(`REJECTED by the task: the attempt with token ${token} was superseded`);
 await client.end();

@@ -1,8 +1,7 @@
-# For `kind create cluster --config`: a second worker takes over when the first is paused. Kubernetes 1.33 or newer.
+# The cluster that `npm run demo -- --kind` creates. The image is the default of kind 0.31.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 name: fenceline
 nodes:
   - role: control-plane
-  - role: worker
-  - role: worker
+    image: kindest/node:v1.35.0@sha256:452d707d4862f52530247495d180205e029056831160e22870e37e3f6c1ac31f

@@ -1,4 +1,4 @@
-# A PostgreSQL for trying things out: everything in it is gone with its pod.
+# A disposable PostgreSQL for the demo. Its data is deleted with the pod.
 apiVersion: v1
 kind: Namespace
 metadata: { name: shop }
@@ -12,15 +12,12 @@ spec:
   template:
     metadata: { labels: { app: postgres } }
     spec:
-      # Not on a worker: those are for pausing.
-      nodeSelector: { node-role.kubernetes.io/control-plane: "" }
-      tolerations: [{ key: node-role.kubernetes.io/control-plane, operator: Exists }]
       containers:
         - name: postgres
           image: postgres:17
           env: [{ name: POSTGRES_PASSWORD, value: postgres }]
           ports: [{ containerPort: 5432 }]
-          readinessProbe: { exec: { command: [pg_isready, -h, 127.0.0.1, -U, postgres] } }
+          readinessProbe: { exec: { command: [pg_isready, -h, 127.0.0.1, -U, postgres] }, periodSeconds: 2 }
 ---
 apiVersion: v1
 kind: Service

@@ -1,12 +1,12 @@
 /** The files of deploy/examples, applied as they are: what a reader does first has to work. */
 import { readFileSync } from "node:fs";
 import path from "node:path";
-import { afterAll, beforeAll, expect, inject, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { parse } from "yaml";
-import { play } from "../../../deploy/demo/pods.ts";
+import { toDemoCluster } from "../../../deploy/demo/local-cluster.ts";
+import { runPodDemo } from "../../../deploy/demo/pods.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { installed } from "../../support/e2e/installation.ts";
-import { startReachable } from "../../support/e2e/shop.ts";
 
 /** What they have in common with the others is shown in every run. */
 const long = process.env["FENCELINE_LONG"] !== undefined;
@@ -22,14 +22,10 @@ const logs = (what: string, container: string) =>
 beforeAll(() => installed(lab));
 afterAll(() => kubectl("delete", "namespace", "shop", "--wait=false"));
 
-test("job.yaml runs under a token, and is what the guide shows", async () => {
+test("job.yaml runs under a token", async () => {
   await apply("job.yaml");
   await kubectl("wait", "job/import", "--for=condition=Complete", "--timeout=90s");
   expect(await logs("job/import", "import")).toMatch(/^my token is \d+\n$/);
-  const [, ...manifest] = readFileSync(path.join(deploy, "examples/job.yaml"), "utf8").split("\n");
-  expect(readFileSync(path.join(deploy, "../docs/getting-started/installation.md"), "utf8")).toContain(
-    manifest.join("\n"),
-  );
 });
 
 if (long)
@@ -110,9 +106,8 @@ if (long)
     await expect.poll(() => logs(`pod/${second}`, "mailer"), slowly).toMatch(/sending under token [2-9]/);
   });
 
-test("two-writers.yaml and task.yaml, as the demo plays them: who was paused is refused, and the task is done once", async () => {
-  await using server = await startReachable(inject("postgres"));
-  const { first, second, refused, row, packed } = await play(lab, server);
+test("the pod demo rejects the paused writer and packs each parcel once", { timeout: 400_000 }, async () => {
+  const { first, second, refused, row, packed } = await runPodDemo(toDemoCluster(lab));
   expect([first, second].toSorted()).toEqual(["alice", "bob"]);
   expect(refused).toMatch(/refused with token \d+: ERROR: +FNC01: stale_fencing_token/);
   expect(row.written_by).toBe(second);

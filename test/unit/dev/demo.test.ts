@@ -20,13 +20,13 @@ it("ends with the refusals, the row of the newest holder, one payment, a task do
     env: { PATH: process.env["PATH"], HOME: "/nonexistent", TMPDIR: folder },
   });
   const [, offered, accepted] =
-    /REFUSED .* FNC01 .*"offered" : "(\d+)", "accepted" : "(\d+)"/.exec(stdout) ?? [];
+    /REJECTED .* FNC01 .*"offered" : "(\d+)", "accepted" : "(\d+)"/.exec(stdout) ?? [];
   expect(Number(offered)).toBeGreaterThan(0);
   expect(Number(accepted)).toBeGreaterThan(Number(offered));
   expect(stdout.slice(stdout.indexOf("select * from orders"))).toMatch(
     new RegExp(`\\n +1 +bob +${accepted}\\n`),
   );
-  expect(stdout).toMatch(new RegExp(`alice .*REFUSED .* payment with token ${offered} never left\\n`));
+  expect(stdout).toMatch(new RegExp(`alice .*REJECTED .* payment with token ${offered} was not sent\\n`));
   expect(stdout).toContain("payments that reached the provider: 1\n");
   expect(stdout).toContain("StaleWriteRejected");
   const late = `went on under token ${accepted}: what comes under token ${offered} is refused`;
@@ -36,6 +36,16 @@ it("ends with the refusals, the row of the newest holder, one payment, a task do
   expect(stdout).toMatch(new RegExp(`\\n +bob +${accepted} .* Succeeded .*\\n +alice +${offered} .* Moved `));
   expect(await readdir(folder)).toEqual([]);
   await rm(folder, { recursive: true });
+});
+
+it.each([
+  [["--kind"], "--kind needs these programs on the PATH: docker, kind, kubectl, helm"],
+  [["--kind", "--cluster"], "use either --kind or --cluster"],
+  [["--keep"], "--keep requires --kind"],
+])("%j fails before creating anything: %s", async (flags, message) => {
+  await expect(
+    promisify(execFile)(process.execPath, [demo, ...flags], { env: { PATH: "/nonexistent" } }),
+  ).rejects.toMatchObject({ code: 1, stdout: "", stderr: `demo: ${message}\n` });
 });
 
 /** Processes that were started with this in their environment, and are there. */

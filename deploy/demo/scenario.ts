@@ -1,7 +1,6 @@
 /**
- * Two attempts at one task under `fenceline exec`, one row, one payment provider. The holder is stopped, the other takes over,
- * the first wakes up, writes, pays and reports; a real PostgreSQL refuses, the payment never leaves, and the task is done once.
- * Where coordinator and database are is for others to say.
+ * Two workers attempt one task under `fenceline exec`. The holder is paused and the other takes over. When the first
+ * resumes, its database write, its payment and its checkpoint are all rejected.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -13,34 +12,34 @@ import { styleText } from "node:util";
 import { Client } from "pg";
 import { command, fenceline, indented, step, table, unlessStopped, until } from "./screen.ts";
 
-/** The resource, and the task of the same name that needs it. */
+/** The name of both the resource and its task. */
 export const resource = "shop/orders";
 export const leaseSeconds = 3;
 
-/** Where it plays. */
-export interface Place {
-  /** Of the database, as its administrator. */
+/** The coordinator and database that the scenario runs against. */
+export interface DemoBackend {
+  /** URL of a database role that can create the table. */
   url: string;
-  /** By which flags and environment `fenceline exec` finds the coordinator as this worker. */
+  /** Flags and environment variables with which `fenceline exec` connects as this worker. */
   access(worker: string): Promise<{ flags: string[]; env: Record<string, string> }>;
-  /** Declares the resource, where that is needed; the table is there by then. */
+  /** Creates the resource if necessary. Called after the table exists. */
   declare(): Promise<void>;
-  /** Shows the resource, the task and their events, once these reasons are among them. */
-  remembers(reasons: readonly string[]): Promise<void>;
+  /** Waits for events with these reasons, then prints the resource, the task and the events. */
+  showStatus(reasons: readonly string[]): Promise<void>;
 }
 
 interface Worker {
   child: ChildProcess;
-  /** Process id of what it runs, once that is known. */
+  /** PID of the command that `exec` started. */
   program?: number;
   /** Resolves with the first line that contains `text`. */
-  says(text: string): Promise<string>;
+  waitForLine(text: string): Promise<string>;
   ended: Promise<unknown>;
 }
 
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 
-/** Does whatever it is asked to, for anybody, and counts. */
+/** A payment provider that accepts and counts every request. */
 const startProvider = async () => {
   let payments = 0;
   const server = createServer((_, response) => {
@@ -54,13 +53,13 @@ const startProvider = async () => {
 };
 
 const start = async (
-  place: Place,
+  backend: DemoBackend,
   provider: string,
   name: string,
   seconds: number,
-  colour: "cyan" | "magenta",
+  color: "cyan" | "magenta",
 ) => {
-  const { flags, env } = await place.access(name);
+  const { flags, env } = await backend.access(name);
   const program = path.join(import.meta.dirname, "work.ts");
   const words = ["exec", "--task", resource, "--label", name, ...flags, "--", process.execPath, program];
   const child = spawn(process.execPath, [fenceline, ...words], {
@@ -69,7 +68,7 @@ const start = async (
       ...env,
       WORKER: name,
       WORK_SECONDS: String(seconds),
-      DATABASE_URL: place.url,
+      DATABASE_URL: backend.url,
       PROVIDER_URL: provider,
     },
     stdio: ["ignore", "pipe", "pipe"],
@@ -79,24 +78,24 @@ const start = async (
     createInterface({ input: stream }).on("line", (line) => {
       if (line.includes("fenceline dev of this machine")) return;
       lines.push(line);
-      const marked = line.startsWith("REFUSED") ? styleText(["bold", "red"], line) : line;
+      const marked = line.startsWith("REJECTED") ? styleText(["bold", "red"], line) : line;
       console.log(
-        `   ${styleText(colour, name.padEnd(5))} │ ${marked.replace(`fenceline: ${resource}: `, "")}`,
+        `   ${styleText(color, name.padEnd(5))} │ ${marked.replace(`fenceline: ${resource}: `, "")}`,
       );
     });
   const worker: Worker = {
     child,
-    says: (text) =>
-      until(`${name} to say "${text}"`, patienceMs, () => lines.find((line) => line.includes(text))),
+    waitForLine: (text) =>
+      until(`${name} to print "${text}"`, timeoutMs, () => lines.find((line) => line.includes(text))),
     ended: once(child, "close"),
   };
   return worker;
 };
 
-const programOf = async (worker: Worker): Promise<number> =>
-  Number(/pid (\d+)/.exec(await worker.says("(pid "))?.[1]);
+const readProgramPid = async (worker: Worker): Promise<number> =>
+  Number(/pid (\d+)/.exec(await worker.waitForLine("(pid "))?.[1]);
 
-/** With what `exec` started, which has a session of its own, and may be stopped. */
+/** Kills `exec` and its command, which may be paused. */
 const kill = async (worker: Worker): Promise<void> => {
   if (worker.child.exitCode !== null) return;
   worker.child.kill("SIGKILL");
@@ -109,15 +108,15 @@ const kill = async (worker: Worker): Promise<void> => {
   await worker.ended;
 };
 
-export const play = async (place: Place): Promise<void> => {
-  const database = new Client({ connectionString: place.url });
-  // It ends with the database where somebody stops the demo.
+export const runScenario = async (backend: DemoBackend): Promise<void> => {
+  const database = new Client({ connectionString: backend.url });
+  // An interrupted demo stops the database under this connection.
   database.on("error", () => undefined);
   await database.connect();
   const provider = await startProvider();
   const workers: Worker[] = [];
   try {
-    await unlessStopped(tell(place, database, provider, workers));
+    await unlessStopped(runSteps(backend, database, provider, workers));
   } finally {
     await Promise.all(workers.map(kill));
     provider.server.close();
@@ -126,8 +125,8 @@ export const play = async (place: Place): Promise<void> => {
   indented("");
 };
 
-const tell = async (
-  place: Place,
+const runSteps = async (
+  backend: DemoBackend,
   database: Client,
   provider: Awaited<ReturnType<typeof startProvider>>,
   workers: Worker[],
@@ -136,45 +135,45 @@ const tell = async (
   indented(rows[0]?.version.split(" on ")[0] ?? "");
   const row = async () => (await database.query<Record<string, unknown>>("select * from orders")).rows;
 
-  step("A table with one order. Whoever packs it writes their name into the row, and is paid once");
+  step("Create one order. The worker that packs it updates the row and gets paid");
   await database.query(`create table orders (id int primary key, packed_by text, token bigint);
     insert into orders values (1, 'nobody', 0)`);
-  await place.declare();
+  await backend.declare();
   table(await row());
 
-  step("alice gets the right, with a token, and begins to pack. bob waits");
+  step("alice acquires the lease and a fencing token. bob waits");
   command(`fenceline exec --task ${resource} --label alice -- ./pack`);
-  // Longer than it takes to stop her.
-  const alice = await start(place, provider.url, "alice", 3, "cyan");
+  // She must still be working when she is paused.
+  const alice = await start(backend, provider.url, "alice", 3, "cyan");
   workers.push(alice);
-  alice.program = await programOf(alice);
-  const bob = await start(place, provider.url, "bob", 0, "magenta");
+  alice.program = await readProgramPid(alice);
+  const bob = await start(backend, provider.url, "bob", 0, "magenta");
   workers.push(bob);
 
-  step("alice freezes in the middle of it, as in a long garbage collection or with a paused machine");
+  step("alice is paused mid-task, as by a long GC pause or a suspended VM");
   command("kill -STOP alice");
   process.kill(alice.program, "SIGSTOP");
   alice.child.kill("SIGSTOP");
 
-  step(`After ${leaseSeconds} s without a word from her, bob takes over, with a higher token`);
-  await bob.says("was paid");
+  step(`Her lease expires after ${leaseSeconds} s. bob takes over with a higher token`);
+  await bob.waitForLine("was paid");
   await bob.ended;
 
-  step("alice wakes up. She has noticed nothing, writes, wants to be paid, and reports that it is done");
-  indented("Without a fence she would now write over bob's work, and the order would be paid for twice.");
+  step("alice resumes and tries to write, request payment and save a checkpoint");
+  indented("Without fencing, she would overwrite bob's work, and the order would be paid for twice.");
   command("kill -CONT alice");
   process.kill(alice.program, "SIGCONT");
-  await alice.says("never left");
+  await alice.waitForLine("was not sent");
   alice.child.kill("SIGCONT");
   await alice.ended;
 
-  step("The row is as bob left it, the provider paid once, and the task was done once");
+  step("bob's write is intact, and the provider received one payment");
   command("select * from orders");
   table(await row());
   indented(`payments that reached the provider: ${provider.payments()}`);
 
-  step("What Fenceline remembers of it");
-  await place.remembers([
+  step("Status and events");
+  await backend.showStatus([
     "OwnershipTransferred",
     "StaleWriteRejected",
     "TaskSucceeded",
