@@ -1,0 +1,26 @@
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { exec } from "../../harness/local-cluster/exec.ts";
+import { buildImage, repository } from "../../harness/local-cluster/image.ts";
+import { sharedNodes } from "../../harness/local-cluster/shared.ts";
+import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
+import { loadImage, loadPostgresClient } from "../../support/e2e/installation.ts";
+import { runMarkdownCommands } from "../../support/markdown-commands.ts";
+
+const lab = sharedNodes();
+
+test("the image has the license and notices, and no dependency tree or native module", async () => {
+  const archive = await buildImage("0.1.0");
+  const [{ Layers: layers }] = JSON.parse(await exec("tar", ["-xOf", archive, "manifest.json"]));
+  const list = 'for layer; do tar -xOf "$0" "$layer" | tar -t; done';
+  const files = (await exec("sh", ["-ec", list, archive, ...layers])).split("\n");
+  expect(files).toEqual(expect.arrayContaining(["licenses/LICENSE", "licenses/THIRD-PARTY-NOTICES.txt"]));
+  expect(files.filter((file) => /node_modules|\.node$/.test(file))).toEqual([]);
+});
+
+test("the first-job tutorial works as printed", { timeout: 400_000 }, async () => {
+  await Promise.all([loadImage(lab, "0.1.0"), loadPostgresClient(lab)]);
+  const page = readFileSync(new URL("../../../docs/getting-started/first-job.md", import.meta.url), "utf8");
+  const env = { ...(await shellEnvironment(lab.access)), IMAGE_REPOSITORY: repository };
+  expect((await runMarkdownCommands(page, env)).join("")).toContain("stale_fencing_token");
+});
