@@ -1,66 +1,80 @@
 /**
- * `npm run build`: the command and the library, with all that they import inside. Who installs the package installs no
- * other, and a library loads nothing that only the controller has use for.
+ * Bundles the CLI and the library with their dependencies, so the package installs nothing else. The library is also
+ * built as CommonJS, for loaders that cannot require an ES module.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
-import { defineConfig, type Plugin } from "rolldown";
+import { defineConfig, type Plugin, type RolldownOptions } from "rolldown";
 
 interface Manifest {
   name: string;
   version: string;
   license?: string;
+  author?: string | { name: string };
 }
 const read = (file: string): unknown => JSON.parse(readFileSync(file, "utf8"));
 
-/** What others import: `./client` is `dist/client/holding.js`, made from `src/client/holding.ts`. */
-const { exports } = read("package.json") as { exports: Record<string, { default: string }> };
-const library = Object.values(exports).map(({ default: file }) =>
-  file.slice("./dist/".length, -".js".length),
+const { exports } = read("package.json") as { exports: Record<string, string | { default: string }> };
+
+/** Library entry points: `client/holding` is built from `src/client/holding.ts` into `dist/client/holding.js`. */
+const library = Object.values(exports).flatMap((target) =>
+  typeof target === "string" ? [] : target.default.slice("./dist/".length, -".js".length),
 );
 
 /** The package that a module belongs to. */
 const packageFolder = (module: string): string | undefined =>
   /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(module)?.[0];
 
-const component = (folder: string) => {
-  const { name, version, license = "unknown" } = read(path.join(folder, "package.json")) as Manifest;
-  const texts = readdirSync(folder)
-    .filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
-    .map((file) => readFileSync(path.join(folder, file), "utf8"));
-  const text = texts.length === 0 ? {} : { text: { content: texts.join("\n") } };
-  const purl = `pkg:npm/${name.replace("@", "%40")}@${version}`;
-  return {
-    type: "library",
-    "bom-ref": purl,
-    name,
-    version,
-    purl,
-    licenses: [{ license: { name: license, ...text } }],
-  };
+/** A package's license and notice files or, if it has none, the license section of its README. */
+const readLicenseText = (folder: string): string | undefined => {
+  const readAll = (pattern: RegExp) =>
+    readdirSync(folder)
+      .filter((file) => pattern.test(file))
+      .map((file) => readFileSync(path.join(folder, file), "utf8"))
+      .join("\n");
+  return readAll(/^(licen[cs]e|copying|notice)/i) || readAll(/^readme/i).split(/^#+ licen[cs]e\b.*/im)[1];
 };
 
-/** Names the packages inside, with their licences, in the form that scanners of vulnerabilities read: CycloneDX. */
+const describePackage = (folder: string) => {
+  const { name, version, license, author } = read(path.join(folder, "package.json")) as Manifest;
+  const text = readLicenseText(folder)?.trim();
+  if (!license || !text) throw new Error(`cannot bundle ${name}: no license or license text in ${folder}`);
+  return { name, version, license, text, author: typeof author === "object" ? author.name : author };
+};
+
+/** Lists the bundled packages and their licenses, as a CycloneDX SBOM and as a notices file. */
 const billOfMaterials: Plugin = {
   name: "bill-of-materials",
   generateBundle(_options, bundle) {
     const modules = Object.values(bundle).flatMap((chunk) => (chunk.type === "chunk" ? chunk.moduleIds : []));
     const folders = new Set(modules.flatMap((module) => packageFolder(module) ?? []));
-    const components = [...folders].toSorted().map(component);
-    const source = JSON.stringify(
-      { bomFormat: "CycloneDX", specVersion: "1.6", version: 1, components },
-      null,
-      1,
+    const packages = [...folders].toSorted().map(describePackage);
+    const components = packages.map(({ name, version, license, text }) => {
+      const purl = `pkg:npm/${name.replace("@", "%40")}@${version}`;
+      const licenses = [{ license: { name: license, text: { content: text } } }];
+      return { type: "library", "bom-ref": purl, name, version, purl, licenses };
+    });
+    const sbom = { bomFormat: "CycloneDX", specVersion: "1.6", version: 1, components };
+    this.emitFile({ type: "asset", fileName: "fenceline.cdx.json", source: JSON.stringify(sbom, null, 1) });
+    const notices = packages.map(
+      ({ name, version, license, author, text }) =>
+        `${name} ${version} (${license})\n${author ? `Author: ${author}\n` : ""}\n${text}\n`,
     );
-    this.emitFile({ type: "asset", fileName: "fenceline.cdx.json", source });
+    const source = ["Fenceline bundles the following packages.\n", ...notices].join(`\n${"=".repeat(80)}\n`);
+    this.emitFile({ type: "asset", fileName: "THIRD-PARTY-NOTICES.txt", source });
   },
 };
 
-/**
- * Puts the files below `folder` into the program, in the place of the one expression by which `module` reads them from disk
- * in a checkout.
- */
-const texts = (module: string, folder: string, extension: string): Plugin => ({
+/** Makes Node and TypeScript treat the output directory as CommonJS. */
+const commonJsScope: Plugin = {
+  name: "commonjs-scope",
+  generateBundle() {
+    this.emitFile({ type: "asset", fileName: "package.json", source: '{ "type": "commonjs" }\n' });
+  },
+};
+
+/** Embeds the files under `folder`, replacing the expression with which `module` reads them in a checkout. */
+const embedFiles = (module: string, folder: string, extension: string): Plugin => ({
   name: `texts-of-${folder}`,
   transform(code, id) {
     if (id !== path.resolve(module)) return undefined;
@@ -74,26 +88,48 @@ const texts = (module: string, folder: string, extension: string): Plugin => ({
       ]),
     );
     const reading = /readFileSync\(new URL\(`.*\$\{name\}\.\w+`, import\.meta\.url\), "utf8"\)/;
-    if (!reading.test(code)) throw new Error(`${id}: the build does not find where it reads`);
+    if (!reading.test(code)) throw new Error(`${id}: cannot find the readFileSync call to replace`);
     return `const texts = ${JSON.stringify(found)};\n${code.replace(reading, "texts[name]")}`;
   },
 });
 
-export default defineConfig({
-  input: Object.fromEntries(["main", ...library].map((name) => [name, `src/${name}.ts`])),
+const bundle = (entries: string[], plugin: Plugin): RolldownOptions => ({
+  input: Object.fromEntries(entries.map((name) => [name, `src/${name}.ts`])),
   platform: "node",
-  // Most of it is one class for each kind of Kubernetes, which nobody asks for.
+  transform: { target: "node22" },
+  // Most of client-node is generated classes that Fenceline does not use.
   treeshake: { moduleSideEffects: [{ test: /[\\/]@kubernetes[\\/]client-node[\\/]/, sideEffects: false }] },
   plugins: [
-    texts("src/postgres/sql-file.ts", "src/postgres", ".sql"),
-    texts("src/cli/commands/runbook.ts", "docs/runbook", ".md"),
-    billOfMaterials,
+    embedFiles("src/postgres/sql-file.ts", "src/postgres", ".sql"),
+    embedFiles("src/cli/commands/runbook.ts", "docs/runbook", ".md"),
+    plugin,
   ],
+});
+
+const chunkFileNames = "shared/[name]-[hash].js";
+const versionCheck = (entry: string) => `${"../".repeat(entry.split("/").length)}bin/node-version.cjs`;
+
+const esm: RolldownOptions = {
+  ...bundle(["main", ...library], billOfMaterials),
   output: {
     dir: "dist",
     cleanDir: true,
-    chunkFileNames: "shared/[name]-[hash].js",
-    banner: ({ name }) =>
-      library.includes(name) ? `import "${"../".repeat(name.split("/").length)}bin/node-version.js";` : "",
+    chunkFileNames,
+    intro: ({ name }) => (library.includes(name) ? `import "${versionCheck(name)}";` : ""),
   },
-});
+};
+
+const commonJs: RolldownOptions = {
+  ...bundle(library, commonJsScope),
+  output: {
+    dir: "dist/cjs",
+    format: "cjs",
+    strict: true,
+    // Jest supports import() only behind a Node flag.
+    dynamicImportInCjs: false,
+    chunkFileNames,
+    intro: ({ name }) => (library.includes(name) ? `require("../${versionCheck(name)}");` : ""),
+  },
+};
+
+export default defineConfig(process.env["ESM_ONLY"] ? [esm] : [esm, commonJs]);

@@ -1,17 +1,12 @@
 #!/usr/bin/env node
-const trouble = await import("./node-version.js").then(
-  () => undefined,
-  (error) => error.message,
-);
-
-if (trouble === undefined) {
-  // The agent stands beside every worker and does little. V8's optimizing compilers, which begin with the loading of modules,
-  // and a young generation that grows would cost it more than all the rest.
+if (Number.parseInt(process.versions.node, 10) >= 24) {
+  // The agent runs in every worker pod and is mostly idle. V8's optimizing compilers and a growing young generation
+  // would dominate its memory use, so they are disabled before any module loads.
   if (process.argv[2] === "agent")
     for (const flag of ["--no-opt", "--no-maglev", "--semi-space-growth-factor=1"])
       process.getBuiltinModule("node:v8").setFlagsFromString(flag);
 
-  // A checkout has src and runs it as it is; an installed package has only dist.
+  // A checkout runs src directly; an installed package has only dist.
   const source = new URL("../src/main.ts", import.meta.url);
   const { main } = await import(
     process.getBuiltinModule("node:fs").existsSync(source)
@@ -20,6 +15,6 @@ if (trouble === undefined) {
   );
   await main();
 } else {
-  process.stderr.write(`${trouble}\n`);
+  process.stderr.write(`fenceline: the CLI requires Node 24 or newer, found ${process.versions.node}\n`);
   process.exitCode = 1;
 }

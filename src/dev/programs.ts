@@ -70,7 +70,11 @@ export const unpackPostgres = (packageFolder: string, into: string): string => {
   mkdirSync(making, { recursive: true, mode: 0o755 });
   // The process may have a stricter mask.
   chmodSync(making, 0o755);
-  cpSync(path.join(packageFolder, "native"), path.join(making, "native"), { recursive: true });
+  // If the install script ran, its links must stay relative: the server's user may be unable to read the package.
+  cpSync(path.join(packageFolder, "native"), path.join(making, "native"), {
+    recursive: true,
+    verbatimSymlinks: true,
+  });
   const links = path.join(making, "native/pg-symlinks.json");
   // Packages of Windows have none.
   const wanted = existsSync(links) ? (JSON.parse(readFileSync(links, "utf8")) as Link[]) : [];

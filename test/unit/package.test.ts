@@ -1,22 +1,25 @@
-/** What others install, by npm's own commands and in a folder of its own: as a tarball, and by a git URL. */
+/** Installs the package outside the checkout, from a tarball and from a git URL, and uses it as applications do. */
 import { execFile } from "node:child_process";
-import { globSync } from "node:fs";
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { definitionFiles } from "../../src/manifests/manifests.ts";
-import { childEnvironment } from "../harness/local-cluster/config.ts";
+import {
+  consumers,
+  consumerTool,
+  installConsumerTools,
+  npm,
+  startDevDatabase,
+} from "../support/package-consumers.ts";
 
 const run = promisify(execFile);
 const root = join(import.meta.dirname, "../..");
 const modules = join(root, "node_modules");
 
 interface Manifest {
-  workspaces?: string[];
-  devDependencies: Record<string, string>;
-  exports: Record<string, { types: string; default: string }>;
+  exports: Record<string, string | { types: { default: string } }>;
 }
 
 interface Component {
@@ -25,26 +28,21 @@ interface Component {
 }
 
 let folder: string;
-/** A clone of what is needed to build. */
+/** A copy of the files that the build needs. */
 let source: string;
 
-/** The configuration of the npm that runs this test would count for the one that it starts. */
-const env = Object.fromEntries(
-  Object.entries(childEnvironment()).filter(([name]) => !name.toLowerCase().startsWith("npm_")),
-);
-const npm = (cwd: string, ...args: string[]) => run("npm", args, { cwd, env });
-
-/** A project of somebody else, with this and nothing more. */
+/** Creates an application that depends only on `spec`, and installs it from its lock file as its CI would. */
 const installed = async (name: string, spec: string): Promise<string> => {
   const project = join(folder, name);
   await mkdir(project);
   await writeFile(join(project, "package.json"), '{ "private": true }');
-  await npm(project, "install", "--prefer-offline", "--no-audit", "--no-fund", spec);
+  await npm(project, "install", "--package-lock-only", spec);
+  await npm(project, "ci");
   return project;
 };
 
-/** The main job, as the installed package does it: what a paused worker writes too late is refused. */
-const refusesInTime = async (project: string): Promise<string> => {
+/** Uses the test kit to write with a paused worker's token. Returns the error code. */
+const writeLate = async (project: string): Promise<string> => {
   const script = join(project, "refuses.mjs");
   await writeFile(
     script,
@@ -61,7 +59,7 @@ await dev.close();`,
   return (await run(process.execPath, [script])).stdout;
 };
 
-/** Those of this machine that are too old, as the one that npm itself may run on. */
+/** Unsupported Node versions on the PATH. */
 const olderNodes = async (): Promise<string[]> => {
   const all = (process.env["PATH"] ?? "").split(delimiter).map((place) => join(place, "node"));
   const versions = all.map((node) =>
@@ -71,7 +69,7 @@ const olderNodes = async (): Promise<string[]> => {
     ),
   );
   const found = await Promise.all(versions);
-  return all.filter((_, index) => (found[index] ?? Number.NaN) < 24);
+  return all.filter((_, index) => (found[index] ?? Number.NaN) < 22);
 };
 
 beforeAll(async () => {
@@ -87,30 +85,98 @@ beforeAll(async () => {
     "crds",
     "docs/runbook",
     "src",
+    "test/tools/package.json",
+    ".gitignore",
   ])
     await cp(join(root, name), join(source, name), { recursive: true, verbatimSymlinks: true });
   await symlink(modules, join(source, "node_modules"));
 });
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-it("without scripts npm makes no package, and says what to add", async () => {
-  await expect(npm(source, "pack")).rejects.toThrow(/not built, add --ignore-scripts=false/);
-  expect(await readdir(source)).not.toContain("fenceline-0.1.0.tgz");
+it("has no dependency with an install script other than those denied in package.json", async () => {
+  const read = async (name: string) => JSON.parse(await readFile(join(root, name), "utf8"));
+  const { packages } = await read("package-lock.json");
+  const scripted = Object.keys(packages).filter((name) => packages[name].hasInstallScript);
+  const denied = Object.fromEntries(scripted.map((name) => [name.replace("node_modules/", ""), false]));
+  expect((await read("package.json")).allowScripts).toEqual(denied);
 });
 
-describe("the tarball", () => {
+describe("the tarball", { timeout: 120_000 }, () => {
   let project: string;
   const file = (name: string) => join(project, "node_modules/fenceline", name);
   const fenceline = (...args: string[]) => run(process.execPath, [file("bin/fenceline.js"), ...args]);
 
   beforeAll(async () => {
-    await npm(source, "pack", "--ignore-scripts=false");
+    await Promise.all([npm(source, "pack"), installConsumerTools()]);
     project = await installed("tarball", join(source, "fenceline-0.1.0.tgz"));
-    // The types that its user brings along.
-    await symlink(join(modules, "@types"), join(project, "node_modules/@types"));
-  }, 120_000);
+    for (const name of ["@types", "pg"])
+      await symlink(join(modules, name), join(project, "node_modules", name));
+  }, 400_000);
 
-  it("brings no other package, and names what is inside", async () => {
+  it.each([
+    ["publint", "--strict"],
+    ["attw", "--no-definitely-typed"],
+  ])("passes %s", async (tool, flag) => {
+    const problems = await run(consumerTool(tool), [join(source, "fenceline-0.1.0.tgz"), flag]).then(
+      () => undefined,
+      (error: { stdout: string; stderr: string }) => error.stdout + error.stderr,
+    );
+    expect(problems).toBeUndefined();
+  });
+
+  describe("against PostgreSQL", () => {
+    let dev: Awaited<ReturnType<typeof startDevDatabase>>;
+    beforeAll(async () => {
+      dev = await startDevDatabase(file("bin/fenceline.js"));
+    }, 120_000);
+    afterAll(() => dev?.stop(), 60_000);
+
+    it.each(Object.entries(consumers))("rejects a stale write: %s", async (_name, consume) => {
+      expect(await consume(project, dev.env)).toBe("StaleToken stale_fencing_token, stored: current\n");
+    });
+  });
+
+  it("shares one copy of each class between import, require and the subpaths", async () => {
+    const script = `import("fenceline/client/refusal").then(({ StaleToken }) =>
+      console.log(StaleToken === require("fenceline").StaleToken, require("fenceline/package.json").name))`;
+    for (const node of [process.execPath, consumerTool("node")])
+      expect((await run(node, ["--eval", script], { cwd: project })).stdout).toBe("true fenceline\n");
+  });
+
+  it("loads no third-party code from the root export", async () => {
+    const flags = ["--bundle", "--platform=node", "--outfile=root.cjs", "--metafile=root.json"];
+    await run(consumerTool("esbuild"), ["fenceline", ...flags], { cwd: project });
+    const { inputs } = JSON.parse(await readFile(join(project, "root.json"), "utf8"));
+    const chunks = await Promise.all(
+      Object.keys(inputs).map((name) => readFile(join(project, name), "utf8")),
+    );
+    const origins = chunks.join("").match(/(?<=^\/\/#region ).+/gm) ?? [];
+    expect(origins).toContain("src/client/holding.ts");
+    expect(origins.filter((origin) => origin.includes("node_modules"))).toEqual([]);
+  });
+
+  it("runs the test kit under Jest on Node 22", async () => {
+    await writeFile(
+      join(project, "kit.test.js"),
+      `const { acquire, StaleToken } = require("fenceline");
+const { startDev } = require("fenceline/testing");
+test("rejects a paused worker", async () => {
+  const dev = await startDev();
+  const worker = await acquire(dev.connect(), "shop/orders");
+  await dev.pause("shop/orders");
+  await dev.advance(15_000);
+  await acquire(dev.connect(), "shop/orders");
+  await expect(dev.write(worker, "too late")).rejects.toThrow(StaleToken);
+  await dev.close();
+}, 60_000);`,
+    );
+    const { stderr } = await run(consumerTool("node"), [consumerTool("jest"), "kit.test.js"], {
+      cwd: project,
+    });
+    expect(stderr).toMatch(/Tests: +1 passed, 1 total/);
+  });
+
+  it("has no dependencies and lists the bundled packages with their licenses", async () => {
     const { packages } = JSON.parse(await readFile(join(project, "package-lock.json"), "utf8"));
     expect(Object.keys(packages)).toEqual(["", "node_modules/fenceline"]);
     const { components } = JSON.parse(await readFile(file("dist/fenceline.cdx.json"), "utf8"));
@@ -120,16 +186,21 @@ describe("the tarball", () => {
       [],
     );
     expect(components[0].licenses[0].license.text.content).toContain("MIT");
+    const notices = await readFile(file("dist/THIRD-PARTY-NOTICES.txt"), "utf8");
+    expect(names.filter((name: string) => !notices.includes(`=\n${name} `))).toEqual([]);
+    // This license is only in the package's README.
+    expect(notices).toMatch(/\npgpass [^=]+Permission is hereby granted/);
+    expect(await readFile(file("LICENSE"), "utf8")).toContain("Apache License");
   });
 
-  it("has its commands", async () => {
+  it("provides both commands", async () => {
     const { stdout: version } = await npm(project, "exec", "--", "fenceline", "version");
     expect(version).toBe("fenceline 0.1.0\n");
     const { stdout: help } = await npm(project, "exec", "--", "kubectl-fence", "--help");
     expect(help).toContain("Usage: kubectl fence");
     const { stdout: definitions } = await fenceline("crds");
     const files = definitionFiles().map(([path]) => readFile(join(root, path), "utf8"));
-    // Without the line that says where they come from.
+    // Strip the header comment.
     const texts = (await Promise.all(files)).map((text) => text.replace(/^#.*\n/, ""));
     expect(definitions).toBe(texts.join("---\n"));
     expect((await fenceline("crds", "--policies")).stdout).toContain("kind: ValidatingAdmissionPolicy");
@@ -138,11 +209,11 @@ describe("the tarball", () => {
     );
   });
 
-  it("refuses a stale write", async () => {
-    expect(await refusesInTime(project)).toBe("stale_fencing_token\n");
+  it("rejects a stale write in the test kit", async () => {
+    expect(await writeLate(project)).toBe("stale_fencing_token\n");
   });
 
-  it("has a controller that reads its configuration and asks the API server", async () => {
+  it("has a controller that reads its configuration and contacts the API server", async () => {
     const kubeconfig = join(folder, "kubeconfig");
     const cluster = { name: "none", cluster: { server: "https://127.0.0.1:1" } };
     const context = { name: "none", context: { cluster: "none", user: "none" } };
@@ -169,21 +240,21 @@ console.log(error instanceof HoldUnreachable, exitCodeOf(error), typeof lead, ty
 client.close();
 `;
 
-  it("has the library, which says in one line that Node is too old", async () => {
+  it("keeps the subpath exports, which report an unsupported Node version", async () => {
     const script = join(project, "script.mjs");
     await writeFile(script, program);
     const { stdout } = await run(process.execPath, [script]);
     expect(stdout).toBe("true 6 function function function\n");
     const old = "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.20.2'})";
     const { exports } = JSON.parse(await readFile(file("package.json"), "utf8")) as Manifest;
-    for (const name of Object.keys(exports)) {
+    for (const name of Object.keys(exports).filter((name) => !name.endsWith(".json"))) {
       await writeFile(script, `import "${name.replace(".", "fenceline")}";`);
       await expect(run(process.execPath, ["--import", old, script])).rejects.toThrow(
-        "Error: fenceline: this is Node 20.20.2: it needs Node 24 or newer\n",
+        "Error: fenceline: the library requires Node 22.19 or newer, found 20.20.2\n",
       );
-      // A really old one looks for each name that is imported before it runs anything.
+      // A real old Node also resolves every imported name before it runs any code.
       for (const node of await olderNodes())
-        await expect(run(node, [script])).rejects.toThrow("it needs Node 24 or newer\n");
+        await expect(run(node, [script])).rejects.toThrow("requires Node 22.19 or newer");
     }
   });
 
@@ -206,7 +277,7 @@ client.close();
   const programs = async (): Promise<string> => {
     const guide = await readFile(join(root, "docs/guides/typescript.md"), "utf8");
     const blocks = [...guide.matchAll(/```ts\n([^`]+)```/g)].map(([, block = ""]) => block);
-    expect(blocks).toHaveLength(3);
+    expect(blocks).toHaveLength(4);
     return blocks.join("");
   };
 
@@ -221,16 +292,17 @@ client.close();
       `import { startDev } from "fenceline/testing";
 const dev = await startDev();
 const [orders, pool] = [[], undefined];
+const rebuildReport = async ({ resource, token }) => console.log(resource, token);
 const reconcileUntil = async (signal, { resource, token }) => console.log(resource, token, signal.aborted);
 ${text}
 client.close();
 await dev.close();`,
     );
     const { stdout } = await run(process.execPath, [script]);
-    expect(stdout).toBe("shop/controller 1n false\n");
+    expect(stdout).toBe("shop/report 1n\nshop/controller 1n false\n");
   });
 
-  it("has types for them", async () => {
+  it("type-checks the guide's programs", async () => {
     const typed = `
 import type { Pool } from "pg";
 import type { Holding } from "fenceline/client";
@@ -238,6 +310,7 @@ import type { TestServer } from "fenceline/testing";
 declare const dev: TestServer;
 dev.connect() satisfies import("fenceline/client").Client;
 declare const pool: Pool;
+declare const rebuildReport: (holding: Holding) => Promise<void>;
 declare const orders: string[];
 declare const reconcileUntil: (signal: AbortSignal, holding: Holding) => Promise<void>;
 ${await programs()}`;
@@ -246,11 +319,13 @@ ${await programs()}`;
     expect(await check(typed.replace("tokenFile:", "tokenfile:"), "nodenext", "--skipLibCheck")).toMatch(
       /typed\.mts\(\d+,\d+\): error TS2561/,
     );
-  }, 60_000);
+  });
 
-  it("tells in an editor what each export is", async () => {
+  it("documents every export", async () => {
     const { exports } = JSON.parse(await readFile(file("package.json"), "utf8")) as Manifest;
-    const texts = Object.values(exports).map(({ types }) => readFile(file(types), "utf8"));
+    const texts = Object.values(exports).flatMap((target) =>
+      typeof target === "string" ? [] : readFile(file(target.types.default), "utf8"),
+    );
     const kinds = "const|class|function|interface|type";
     const exported = new RegExp(`^(.*)\\nexport (?:declare )?(?:${kinds}) (\\w+)`, "gm");
     const found = (await Promise.all(texts)).flatMap((text) => [...text.matchAll(exported)]);
@@ -260,19 +335,7 @@ ${await programs()}`;
   });
 });
 
-it("a git URL gives the same, built on the way", async () => {
-  // What neither builds it nor goes into it is left out: it would only take time.
-  const manifest = JSON.parse(await readFile(join(source, "package.json"), "utf8")) as Manifest;
-  delete manifest.workspaces;
-  const sources = globSync("src/**/*.{ts,sql}", { cwd: root, exclude: ["**/*.test.ts"] });
-  const texts = (await Promise.all(sources.map((name) => readFile(join(root, name), "utf8")))).join("");
-  const isNeeded = (name: string) =>
-    /^(rolldown|typescript|@types)/.test(name) || texts.includes(`"${name}"`);
-  manifest.devDependencies = Object.fromEntries(
-    Object.entries(manifest.devDependencies).filter(([name]) => isNeeded(name)),
-  );
-  await writeFile(join(source, "package.json"), JSON.stringify(manifest));
-  await writeFile(join(source, ".gitignore"), "node_modules\n*.tgz\n");
+it("builds a working package when installed from a git URL", async () => {
   const git = (...args: string[]) =>
     run("git", ["-c", "user.name=test", "-c", "user.email=test@example.com", ...args], { cwd: source });
   await git("init", "--quiet");
@@ -282,5 +345,5 @@ it("a git URL gives the same, built on the way", async () => {
   expect(await readdir(join(project, "node_modules"))).toEqual([".bin", ".package-lock.json", "fenceline"]);
   const { stdout } = await npm(project, "exec", "--", "fenceline", "version");
   expect(stdout).toBe("fenceline 0.1.0\n");
-  expect(await refusesInTime(project)).toBe("stale_fencing_token\n");
-}, 300_000);
+  expect(await writeLate(project)).toBe("stale_fencing_token\n");
+}, 600_000);

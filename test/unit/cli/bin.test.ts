@@ -11,7 +11,7 @@ it("says in one line that Node is too old, instead of stumbling over a file", ()
     encoding: "utf8",
     env: childEnvironment(),
   });
-  expect(stderr).toBe("fenceline: this is Node 20.20.2: it needs Node 24 or newer\n");
+  expect(stderr).toBe("fenceline: the CLI requires Node 24 or newer, found 20.20.2\n");
   expect(status).toBe(1);
 });
 
