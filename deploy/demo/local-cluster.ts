@@ -1,7 +1,7 @@
 /** Runs the pod demo on the local test cluster. cluster.ts starts this file in isolated Linux namespaces. */
 import { repository } from "../../test/harness/local-cluster/image.ts";
 import { type NodesLab, startNodes } from "../../test/harness/local-cluster/nodes.ts";
-import { helm, loadImage, loadPostgresClient } from "../../test/support/e2e/installation.ts";
+import { helm, loadImage, loadPostgresImage } from "../../test/support/e2e/installation.ts";
 import { type DemoCluster, runPodDemo } from "./pods.ts";
 import { step } from "./screen.ts";
 
@@ -10,7 +10,7 @@ export const toDemoCluster = (lab: NodesLab): DemoCluster => ({
   helm: (args) => helm(lab, args),
   async loadImage(tag) {
     // These nodes cannot pull the PostgreSQL image either.
-    await Promise.all([loadImage(lab, tag), loadPostgresClient(lab)]);
+    await Promise.all([loadImage(lab, tag), loadPostgresImage(lab)]);
     return repository;
   },
   runOnNode: (node, command) => lab.node(Number(node.replace("node", ""))).run(...command),

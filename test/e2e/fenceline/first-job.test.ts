@@ -4,7 +4,7 @@ import { exec } from "../../harness/local-cluster/exec.ts";
 import { buildImage, repository } from "../../harness/local-cluster/image.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
-import { loadImage, loadPostgresClient } from "../../support/e2e/installation.ts";
+import { loadImage, loadPostgresImage } from "../../support/e2e/installation.ts";
 import { runMarkdownCommands } from "../../support/markdown-commands.ts";
 
 const lab = sharedNodes();
@@ -19,7 +19,7 @@ test("the image has the license and notices, and no dependency tree or native mo
 });
 
 test("the first-job tutorial works as printed", { timeout: 400_000 }, async () => {
-  await Promise.all([loadImage(lab, "0.1.0"), loadPostgresClient(lab)]);
+  await Promise.all([loadImage(lab, "0.1.0"), loadPostgresImage(lab)]);
   const page = readFileSync(new URL("../../../docs/getting-started/first-job.md", import.meta.url), "utf8");
   const env = { ...(await shellEnvironment(lab.access)), IMAGE_REPOSITORY: repository };
   expect((await runMarkdownCommands(page, env)).join("")).toContain("stale_fencing_token");

@@ -11,7 +11,7 @@ import { type Fault, Faults } from "../../harness/local-cluster/faults.ts";
 import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
 import { buildImage } from "../../harness/local-cluster/image.ts";
 import { writePostgresImage } from "../../harness/local-cluster/images.ts";
-import { clientPrograms } from "../../harness/postgres-servers/installed.ts";
+import { serverPrograms } from "../../harness/postgres-servers/installed.ts";
 
 const chart = path.join(import.meta.dirname, "../../../charts/fenceline");
 export const release = "fenceline";
@@ -39,11 +39,11 @@ export const loadImage = async (lab: NodesLab, tag: string): Promise<void> => {
   for (const node of lab.nodes) await node.load(archive);
 };
 
-/** What our examples use of the image `postgres:17`, on every node. */
-export const loadPostgresClient = async (lab: NodesLab): Promise<void> => {
+/** Loads a stand-in for the image `postgres:17` onto every node. */
+export const loadPostgresImage = async (lab: NodesLab): Promise<void> => {
   const folder = await mkdtemp(path.join(tmpdir(), "fenceline-psql-"));
   const archive = path.join(folder, "postgres.tar");
-  await writePostgresImage(archive, clientPrograms());
+  await writePostgresImage(archive, serverPrograms());
   for (const node of lab.nodes) await node.load(archive);
   await rm(folder, { recursive: true });
 };
