@@ -98,7 +98,8 @@ const read = async ({
     for (const line of (await registry.metrics()).split("\n")) {
       if (line.startsWith("# TYPE")) rises = !line.endsWith(" gauge");
       const [, name, labels = "", value] = /^(\w+)(?:{(.*)})? (\S+)$/.exec(line) ?? [];
-      if (name !== undefined)
+      // The mean event-loop lag is NaN until its next sample, and promtool cannot repeat NaN.
+      if (name !== undefined && !Number.isNaN(Number(value)))
         found.set(`${name}{${[`instance="${instance}"`, labels].join(",").replace(/,$/, "")}}`, [
           Number(value),
           rises,
@@ -124,11 +125,11 @@ type InputSeries = Awaited<ReturnType<typeof dayOf>>;
 const east = { cluster: "east", namespace: "fenceline-system" };
 const west = { ...east, cluster: "west" };
 
-/** The series as a shared Prometheus stores them for one installation. */
-const from = ({ cluster, namespace }: typeof east, input: InputSeries): InputSeries =>
+/** The first minutes of the series, as a shared Prometheus stores them for one installation. */
+const from = ({ cluster, namespace }: typeof east, input: InputSeries, minutes = 100): InputSeries =>
   input.map(({ series, values }) => ({
     series: series.replace("{", `{cluster="${cluster}",namespace="${namespace}",`),
-    values,
+    values: values.replace(/x\d+$/, `x${minutes}`),
   }));
 
 interface Rule {
@@ -208,10 +209,9 @@ test("FencelineMetricsMissing fires where there are none", async () => {
 
 test("FencelineMetricsMissing names a silent installation while another one reports", async () => {
   const day = await dayOf(calmMinute);
-  const tenMinutes = day.map(({ series, values }) => ({ series, values: values.replace(/x\d+$/, "x10") }));
   expect(
     await complaints({
-      input_series: [...from(east, tenMinutes), ...from(west, day)],
+      input_series: [...from(east, day, 10), ...from(west, day)],
       alert_rule_test: await only("30m", { FencelineMetricsMissing: east }),
     }),
   ).toBe("");
