@@ -1,15 +1,17 @@
 /** How a command reaches the coordinator, and as whom. */
 import { readFileSync, statSync } from "node:fs";
-import { audience, systemService } from "../api/names.ts";
+import { audience, gatewayService, systemService } from "../api/names.ts";
 import { peopleText } from "../api/text.ts";
 import { tokenRequest, tokenRequestPath } from "../api/token-request.ts";
 import { after, type MonoTime } from "../core/time.ts";
 import { type CoordinatorClient, makeCoordinatorClient, type Reply } from "../holder/client.ts";
+import { connectGateway } from "../holder/gateway-request.ts";
 import { makeTaskClient, type TaskClient } from "../holder/task-client.ts";
 import { KubeError } from "../kube/errors.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { bearerPattern, type HttpClient, makeHttpClient, NoAnswer } from "../runtime/http/client.ts";
+import { type Connector, followCredentials } from "../runtime/http/connector.ts";
 import type { ClusterConnection, ClusterFlags } from "./cluster.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
@@ -29,6 +31,8 @@ export interface CoordinatorAccess {
   client: CoordinatorClient;
   http: HttpClient;
   tasks: TaskClient;
+  /** Set if {@link ReachOptions.gateway} is. */
+  gateway: Connector | undefined;
   close(): Promise<void>;
 }
 
@@ -70,14 +74,14 @@ const readable = (flag: string, path: string): string | undefined => {
   return text;
 };
 
-const checkServer = (text: string): void => {
+const checkServer = (flag: string, text: string): void => {
   const url = URL.parse(text);
   if (url === null || url.protocol !== "https:" || url.hostname === "")
-    throw new CliError("usage", `--server ${text} is no address: write https://host:8443`);
+    throw new CliError("usage", `${flag} ${text} is no address: write https://host:8443`);
   if (url.username !== "" || url.password !== "" || url.search !== "" || url.hash !== "")
     throw new CliError(
       "usage",
-      "--server takes host, port and at most a path: the caller is named by --token-file",
+      `${flag} takes host, port and at most a path: the caller is named by --token-file`,
     );
 };
 
@@ -140,6 +144,8 @@ export interface ReachOptions {
   decides?: boolean;
   /** The Service that is asked where `--server` names none. */
   service?: string;
+  /** Also connects to the gateway with the same credentials: at this address, or with true, found like the coordinator. */
+  gateway?: string | true | undefined;
 }
 
 /** Throws a CliError for flags that cannot work, and a KubeError where no token is to be had. */
@@ -147,7 +153,7 @@ export const reach = async (
   given: CoordinatorFlags,
   namespace: string,
   deps: Pick<CliDeps, "env" | "clock" | "random" | "stderr">,
-  { decides = false, service = systemService }: ReachOptions = {},
+  { decides = false, service = systemService, gateway }: ReachOptions = {},
 ): Promise<CoordinatorAccess> => {
   const { kubeconfig, context } = given;
   const others = [given.server, given.tokenFile, given.serviceAccount, kubeconfig, context];
@@ -155,7 +161,13 @@ export const reach = async (
   const flags = { ...given, ...useDev(deps, [...others, cluster], "--server") };
   const { server, caFile, tokenFile, serviceAccount } = flags;
   const { clock } = deps;
-  if (server !== undefined) checkServer(server);
+  if (server !== undefined) checkServer("--server", server);
+  if (typeof gateway === "string") checkServer("--gateway", gateway);
+  if (gateway === true && given.server !== undefined)
+    throw new CliError(
+      "usage",
+      `--gateway needs an address when --server is set, such as https://${gatewayService}.fenceline-system.svc:8443`,
+    );
   const authorities = caFile === undefined ? undefined : readable("--ca-file", caFile);
   if (authorities?.includes("-----BEGIN CERTIFICATE-----") === false)
     throw new CliError("usage", `--ca-file ${caFile} holds no certificate in PEM form`);
@@ -184,10 +196,13 @@ export const reach = async (
       ? (await import("./cluster.ts")).connect(flags, deps, ", or the coordinator by --server")
       : undefined;
   try {
-    const way =
+    const locate = async (name: string) =>
       server === undefined && connection !== undefined
-        ? await (await import("./forward.ts")).throughCluster(connection, service, namespace, asUser)
+        ? await (await import("./forward.ts")).throughCluster(connection, name, namespace, asUser)
         : { server: server ?? "" };
+    const way = await locate(service);
+    const gatewayWay =
+      typeof gateway === "string" ? { server: gateway } : gateway && (await locate(gatewayService));
     const who =
       tokenFile !== undefined || connection === undefined
         ? { bearerFile: tokenFile }
@@ -196,13 +211,18 @@ export const reach = async (
               ? userBearer(connection, deps)
               : bearerOf(connection.client, account, clock)),
           };
-    const http = makeHttpClient({ ...way, ...who, ...(caFile !== undefined && { caFile }), clock });
+    // Shared, because a token file may be a pipe that can be read only once.
+    const credentials = followCredentials({ ...way, ...who, caFile });
+    const http = makeHttpClient({ ...way, clock }, credentials);
+    const connector = gatewayWay && connectGateway(gatewayWay, credentials);
     return {
       http,
+      gateway: connector,
       client: makeCoordinatorClient({ http, clock }),
       tasks: makeTaskClient({ http, clock }),
       async close() {
         http.close();
+        connector?.close();
         await connection?.close();
       },
     };

@@ -116,6 +116,10 @@ const addExec = (program: Command, deps: CliDeps, ended: Ended): void => {
     .option("--wait <seconds>", "give up after this long (default: wait for as long as it takes)")
     .option("--no-wait", "do not wait while another one holds it")
     .option("--grace <seconds>", "between SIGTERM and SIGKILL when the right is lost", "10")
+    .option(
+      "--gateway [url]",
+      "set FENCELINE_GATEWAY_URL to a base URL for provider SDKs; url is needed with --server",
+    )
     .option("--label <text>", "what people see as the holder's name (default: that of this machine)")
     .action(async (words: string[], _: unknown, self: Command) => {
       const { exec } = await import("./commands/exec.ts");

@@ -27,6 +27,7 @@ export {
   RolledBack,
   withFence,
 } from "./fence.ts";
+export { gatewayFetch } from "./gateway-fetch.ts";
 export {
   acquire,
   type AcquireOptions,

@@ -14,6 +14,7 @@ import { hostname } from "node:os";
 import { peopleText, resourceText } from "../../api/text.ts";
 import type { Token } from "../../core/token.ts";
 import { answerMs } from "../../holder/backoff.ts";
+import type { GatewayEndpoint } from "../../holder/gateway-endpoint.ts";
 import { type HolderAttempt, makeHolder, type ReleaseEnd } from "../../holder/holder.ts";
 import type { HoldView } from "../../holder/lease.ts";
 import { insist } from "../../holder/task-client.ts";
@@ -24,6 +25,7 @@ import { isUnderNohup, type Running, runCommand } from "../command.ts";
 import { type CoordinatorAccess, type CoordinatorFlags, reach, valueOf } from "../coordinator.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError, exitCode, signalCode } from "../errors.ts";
+import { openGatewayUrl } from "../gateway-url.ts";
 import { printable } from "../output/text.ts";
 import { listInheritedDescriptors } from "../process/descriptors.ts";
 
@@ -36,6 +38,8 @@ export interface ExecFlags extends CoordinatorFlags {
   /** Seconds between SIGTERM and SIGKILL. */
   grace: string;
   label?: string;
+  /** The gateway's address, or true to find it like the coordinator. */
+  gateway?: string | true;
 }
 
 /** How long a coordinator that never answered is believed in, in milliseconds. */
@@ -83,7 +87,7 @@ export const exec = async (flags: ExecFlags, argv: readonly string[], deps: CliD
   const waitMs =
     flags.wait === undefined ? undefined : flags.wait === false ? 0 : secondsOf("--wait", flags.wait) * 1000;
   const descriptors = listInheritedDescriptors();
-  const access = await reach(flags, name.split("/")[0] ?? "", deps);
+  const access = await reach(flags, name.split("/")[0] ?? "", deps, { gateway: flags.gateway });
   try {
     const { task } = flags;
     const resource = task === undefined ? name : await resourceOf(task, access, deps);
@@ -196,13 +200,17 @@ const run = async (
     return exitCode("lost", true);
   }
   const own = { FENCELINE_TOKEN: token.toString(), FENCELINE_RESOURCE: resource };
+  const isOver = () => ["lost", "released"].includes(holding.view().state);
   let running: Running;
+  let endpoint: GatewayEndpoint | undefined;
   try {
+    endpoint = access.gateway && (await openGatewayUrl(access.gateway, { resource, token, isOver }));
     running = await runCommand(command, descriptors, {
       ...deps,
-      env: { ...deps.env, ...own, ...attempt?.env },
+      env: { ...deps.env, ...own, ...(endpoint && { FENCELINE_GATEWAY_URL: endpoint.url }), ...attempt?.env },
     });
   } catch (error) {
+    endpoint?.close();
     await attempt?.end(exitCode("usage", true));
     await holding.release();
     throw error;
@@ -212,6 +220,7 @@ const run = async (
   if (first !== "lost" && holding.view().state !== "lost" && running.alive())
     say("the command ended and left processes behind: stopping them before releasing the lease");
   const survivors = running.alive() ? await running.stop(graceMs) : [];
+  endpoint?.close();
   if (survivors.length > 0)
     say(
       `could not stop PID ${survivors.join(", ")} (another user's, or blocked in the kernel): stop it manually`,
