@@ -29,6 +29,7 @@ export default defineConfig({
         testTimeout: 60_000,
         hookTimeout: 60_000,
       }),
+      level("sdk", ["test/sdk/*.test.ts"], { testTimeout: 60_000, hookTimeout: 120_000 }),
       level("cluster", ["test/cluster/**/*.test.ts"], {
         globalSetup: ["test/harness/local-cluster/global-setup.ts"],
         // Of the test cluster and the bench themselves; all alerts, of which every run has one; policies, which

@@ -5,8 +5,8 @@
  * the rest from running. The last line is `N passed, N failed`: tests over all levels, and one for each check.
  */
 import { spawn } from "node:child_process";
-import { globSync, statSync } from "node:fs";
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { existsSync, globSync, statSync } from "node:fs";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { constants, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
@@ -41,6 +41,7 @@ const levels = [
   { name: "sim", files: ["test/sim/**/*.test.ts"] },
   { name: "model", files: ["test/model/**/*.test.ts"], needs: "model" },
   { name: "postgres", files: ["test/postgres/**/*.test.ts"], needs: "postgres" },
+  { name: "sdk", files: ["test/sdk/*.test.ts"], needs: "sdk", packages: "test/sdk" },
   { name: "cluster", files: ["test/cluster/**/*.test.ts"], needs: "cluster" },
   { name: "e2e", files: ["test/e2e/**/*.test.ts"], needs: "e2e" },
 ] as const;
@@ -127,14 +128,31 @@ const runCheck = async (
   };
 };
 
-/** What a few tests need, and the demo does not wait for: installed when it is not there, or has changed. */
-const installLibraries = async (env: NodeJS.ProcessEnv): Promise<void> => {
-  const folder = join(root, "test/postgres/libraries");
-  const made = (file: string) => statSync(join(folder, file), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  if (made("node_modules/.package-lock.json") >= made("package-lock.json")) return;
-  say("installing test/postgres/libraries");
-  const { code, text } = await run(["npm", "ci", "--prefix", folder], "returned", env);
-  if (code !== 0) say(text.trimEnd());
+const modifiedMs = (file: string): number => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+
+/**
+ * Installs the npm and Python packages of a test directory, unless they are up to date. They are kept out of the root
+ * package so that the demo does not wait for them. Returns false after printing why it failed.
+ */
+const install = async (directory: string, env: NodeJS.ProcessEnv): Promise<boolean> => {
+  const inside = (file: string) => join(root, directory, file);
+  const stamp = inside("node_modules/.installed");
+  const requirements = inside("requirements.txt");
+  if (modifiedMs(stamp) >= Math.max(modifiedMs(inside("package-lock.json")), modifiedMs(requirements)))
+    return true;
+  say(`installing ${directory}`);
+  const npm = ["npm", "ci", "--prefix", inside(".")];
+  const pip = ["/usr/bin/pip3", "install", "--no-deps", "--no-compile", "--only-binary=:all:"];
+  // Below node_modules, every tool ignores the packages and `npm ci` removes old versions.
+  pip.push("--target", inside("node_modules/.python"), "--requirement", requirements);
+  for (const command of existsSync(requirements) ? [npm, pip] : [npm]) {
+    const { code, text } = await run(command, "returned", env);
+    if (code === 0) continue;
+    say(text.trimEnd());
+    return false;
+  }
+  await writeFile(stamp, "");
+  return true;
 };
 
 const readReport = async (file: string): Promise<VitestReport | undefined> => {
@@ -165,6 +183,8 @@ const runLevel = async (
     throw error;
   }
   const start = performance.now();
+  if ("packages" in level && !(await install(level.packages, env)))
+    return { ...nothing, failed: 1, note: `cannot install the packages of ${level.packages}` };
   const folder = await mkdtemp(join(tmpdir(), "fenceline-test-"));
   try {
     const report = join(folder, "report.json");
@@ -237,7 +257,7 @@ const main = async (): Promise<number> => {
         start: () => runLevel(level, options.filter ?? [""], machine, env),
       })),
   ];
-  if (chosen.includes("checks") || chosen.includes("postgres")) await installLibraries(env);
+  if (chosen.includes("checks") || chosen.includes("postgres")) await install("test/postgres/libraries", env);
   const endPrebuild = chosen.includes("cluster") || chosen.includes("e2e") ? prebuild(env) : () => {};
   for (const step of steps) {
     say(`\n== ${step.name}`);

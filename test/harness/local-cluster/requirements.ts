@@ -10,7 +10,7 @@ import { chooseCluster } from "./which.ts";
  * What is to run: etcd and API server (`api`), nodes with pods too, in a box of their own (`nodes`), or all tests of a
  * level, which may ask for more.
  */
-export type Purpose = "api" | "nodes" | "cluster" | "e2e" | "postgres" | "model";
+export type Purpose = "api" | "nodes" | "cluster" | "e2e" | "postgres" | "sdk" | "model";
 
 /** Something this machine lacks. */
 export interface Missing {
@@ -54,6 +54,7 @@ const programs: Record<Purpose, readonly (readonly [program: string, use: string
         "python3-psycopg",
       ],
     ],
+    sdk: [["/usr/bin/pip3", "installs Stripe's Python SDK", "python3-pip"]],
     model: [
       ["spin", "checks the model of the protocol", "spin"],
       ["cc", "compiles its search", "gcc"],
@@ -151,7 +152,7 @@ const missingRights = async (): Promise<Missing[]> => {
 export const missing = async (purpose: Purpose): Promise<Missing[]> => {
   if (process.platform !== "linux" || !existsSync("/proc/self/stat"))
     return [fact("linux", "the test cluster runs on Linux alone")];
-  if (purpose === "model") return missingPrograms("model");
+  if (purpose === "model" || purpose === "sdk") return missingPrograms(purpose);
   if (purpose === "postgres") return [...missingPrograms("postgres"), ...missingServer()];
   const withNodes = purpose === "nodes" || purpose === "e2e";
   const builds = withNodes || chooseCluster(process.env).kind === "build";

@@ -1,0 +1,171 @@
+/** Real provider SDKs through `fenceline exec --gateway` or `gatewayFetch`, and the gateway of `fenceline dev`. */
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, describe, expect, test } from "vitest";
+import { startResourceGateway } from "../support/gateway/resource.ts";
+import { apis, startProvider } from "./providers.ts";
+import { nodeClient, pythonClient, type SdkWorker, startWorker } from "./workers.ts";
+
+interface SdkCase {
+  name: string;
+  api: keyof typeof apis;
+  /** A custom profile from the guide. Default: the shipped one. */
+  profile?: string;
+  command: string[];
+  /** The exception class for a request that the provider declines. */
+  declined: string;
+  /** What the SDK retries with its default settings. */
+  retries: ("rate limit" | "lost response")[];
+}
+
+const bothSetups = (sdk: string, rest: Omit<SdkCase, "name" | "command">): SdkCase[] =>
+  ["baseUrl", "boundFetch"].map((setup) => ({
+    name: `${sdk} (${setup})`,
+    command: nodeClient(sdk, setup),
+    ...rest,
+  }));
+
+const cases: SdkCase[] = [
+  ...bothSetups("stripe", { api: "stripe", declined: "StripeCardError", retries: ["lost response"] }),
+  {
+    name: "stripe (Python)",
+    command: pythonClient,
+    api: "stripe",
+    declined: "CardError",
+    profile: "charges",
+    retries: [],
+  },
+  ...bothSetups("paypal", { api: "paypal", declined: "CustomError", retries: [] }),
+  {
+    name: "twilio",
+    command: nodeClient("twilio", "baseUrl"),
+    api: "twilio",
+    declined: "RestException",
+    profile: "sms",
+    retries: [],
+  },
+  ...bothSetups("octokit", { api: "github", declined: "RequestError", retries: ["rate limit"] }),
+  ...bothSetups("openai", { api: "openai", declined: "BadRequestError", retries: ["rate limit"] }),
+];
+
+const guide = readFileSync(join(import.meta.dirname, "../../docs/guides/provider-sdks.md"), "utf8");
+const profiles = /```yaml\n(# profiles.yaml[^`]+)```/.exec(guide)?.[1];
+
+/** The SDK threw with our code and a message that names it. */
+const raised = (code: string) => ({ error: { code, message: expect.stringMatching(`${code}: \\S+ `) } });
+const raisedWithoutRetry = (code: string) => ({ ...raised(code), attempts: 1 });
+const once = { requests: 1, created: 1 };
+const never = { requests: 0, created: 0 };
+
+describe.each(cases)("$name", ({ api, profile = api, command, declined, retries }) => {
+  const honorsKeys = "keyHeader" in apis[api];
+  let provider: Awaited<ReturnType<typeof startProvider>>;
+  /** Was taken over, and has not noticed. */
+  let stale: SdkWorker;
+  let current: SdkWorker;
+
+  beforeAll(async () => {
+    const stack = new AsyncDisposableStack();
+    provider = stack.use(await startProvider(apis[api]));
+    const gateway = stack.use(await startResourceGateway({ upstream: provider.url, profile }, profiles));
+    stale = stack.use(await startWorker("shop/orders", command, gateway.env));
+    await stale.call("create", "order-taken-over");
+    await stale.call("create", "order-lost-earlier");
+    await gateway.expireHolder();
+    current = stack.use(await startWorker("shop/orders", command, gateway.env));
+    return () => stack.disposeAsync();
+  });
+
+  test("success: returns the provider's object", async () => {
+    expect(await current.call("create", "order-new")).toEqual({ value: "order-new#1", attempts: 1 });
+    expect(provider.counts("order-new")).toEqual(once);
+  });
+
+  test("stale token: throws, and nothing reaches the provider", async () => {
+    expect(await stale.call("create", "order-late")).toMatchObject(raisedWithoutRetry("stale_fencing_token"));
+    expect(provider.counts("order-late")).toEqual(never);
+  });
+
+  test("takeover: the new holder gets the first holder's object", async () => {
+    expect(provider.counts("order-taken-over")).toEqual(once);
+    expect(await current.call("create", "order-taken-over")).toMatchObject({ value: "order-taken-over#1" });
+    expect(provider.counts("order-taken-over")).toEqual(once);
+  });
+
+  test("lost response: resends only to a provider that honors keys, also after a takeover", async () => {
+    const unknown = raisedWithoutRetry("effect_unknown");
+    expect(await current.call("create", "order-lost")).toMatchObject(
+      retries.includes("lost response") ? { value: "order-lost#1", attempts: 2 } : unknown,
+    );
+    for (const order of ["order-lost", "order-lost-earlier"]) {
+      expect(await current.call("create", order)).toMatchObject(
+        honorsKeys ? { value: `${order}#1` } : unknown,
+      );
+      expect(provider.counts(order)).toEqual({ requests: honorsKeys ? 2 : 1, created: 1 });
+    }
+  });
+
+  test("rate limit: a retry reaches the provider and succeeds", async () => {
+    const value = "order-limited#1";
+    expect(await current.call("create", "order-limited")).toMatchObject(
+      retries.includes("rate limit") ? { value, attempts: 2 } : { error: { status: 429 } },
+    );
+    expect(await current.call("create", "order-limited")).toMatchObject({ value });
+    expect(provider.counts("order-limited")).toEqual({ requests: 2, created: 1 });
+  });
+
+  test("decline: throws the provider's error, and the same again from the ledger", async () => {
+    const first = await current.call("create", "order-declined");
+    const [status] = apis[api].declined;
+    expect(first).toMatchObject({
+      error: { type: declined, status, message: expect.stringContaining("declined") },
+    });
+    expect(await current.call("create", "order-declined")).toEqual(first);
+    expect(provider.counts("order-declined")).toEqual({ requests: 1, created: 0 });
+  });
+
+  test("pagination: every page goes through the gateway, without our bearer token", async () => {
+    const before = provider.arrived.length;
+    expect(await current.call("list")).toEqual({ value: ["item-1", "item-2", "item-3"], attempts: 3 });
+    const pages = provider.arrived.slice(before).map(({ headers }) => headers);
+    // An SDK that called the provider directly would send no token.
+    expect(pages.map((headers) => headers["fencing-token"])).toEqual(["2", "2", "2"]);
+    expect(pages.flatMap(Object.keys).filter((name) => name.startsWith("fenceline-"))).toEqual([]);
+  });
+
+  test("no key, or one that the SDK generated: throws, and nothing is sent", async () => {
+    expect(await current.call("createWithoutKey", "order-keyless")).toMatchObject(
+      raisedWithoutRetry("idempotency_key_missing"),
+    );
+    expect(provider.counts("order-keyless")).toEqual(never);
+  });
+
+  test("response too large to store: the replay throws instead of looking empty", async () => {
+    expect(await current.call("create", "order-large")).toMatchObject({ value: "order-large#1" });
+    expect(await current.call("create", "order-large")).toMatchObject(raisedWithoutRetry("effect_expired"));
+    expect(provider.counts("order-large")).toEqual(once);
+  });
+
+  if (api === "openai")
+    test("stream: events arrive before the response ends, and are replayed", async () => {
+      expect(await current.call("stream", "order-stream")).toMatchObject({ value: ["first", "last"] });
+      expect(await current.call("stream", "order-stream")).toMatchObject({ value: ["first", "last"] });
+      expect(provider.counts("order-stream")).toEqual(once);
+    });
+
+  if (api === "github")
+    test("redirect: both holders follow it through the gateway and create one object", async () => {
+      for (const worker of [current, stale])
+        expect(await worker.call("createInRenamed", "order-moved")).toMatchObject({ value: "order-moved#1" });
+      expect(provider.counts("order-moved")).toEqual({ requests: 2, created: 1 });
+    });
+});
+
+test("each setup in the guide is code that these tests run", () => {
+  const clients = globSync(join(import.meta.dirname, "clients/*.*")).map((file) =>
+    readFileSync(file, "utf8").replaceAll(/^ +/gm, ""),
+  );
+  const setups = [...guide.matchAll(/```(?:js|python)\n(.+?)```/gs)].map(([, code = ""]) => code);
+  expect(setups).toHaveLength(cases.length);
+  expect(setups.filter((code) => !clients.some((client) => client.includes(code)))).toEqual([]);
+});

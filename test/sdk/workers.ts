@@ -1,0 +1,64 @@
+/** SDK clients as processes under the real `fenceline exec --gateway`. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { script } from "../unit/cli/fenceline.ts";
+
+/** What the SDK returned or threw, and how many HTTP requests it made. */
+interface SdkResult {
+  value?: unknown;
+  error?: { type: string; message: string; status?: number; code?: unknown };
+  attempts: number;
+}
+
+export interface SdkWorker extends AsyncDisposable {
+  call(operation: string, order?: string): Promise<SdkResult>;
+}
+
+const here = (file: string): string => join(import.meta.dirname, file);
+
+export const nodeClient = (sdk: string, setup: string): string[] => [
+  process.execPath,
+  here("clients/worker.mjs"),
+  sdk,
+  setup,
+];
+
+export const pythonClient = ["/usr/bin/python3", here("clients/stripe-worker.py")];
+
+/** Resolves when the lease is held and the SDK is loaded. */
+export const startWorker = async (
+  resource: string,
+  command: readonly string[],
+  env: Record<string, string>,
+): Promise<SdkWorker> => {
+  const { PATH, NODE_COMPILE_CACHE } = process.env;
+  const child = spawn(
+    process.execPath,
+    [script, "exec", "--resource", resource, "--gateway", "--", ...command],
+    {
+      env: { PATH, NODE_COMPILE_CACHE, PYTHONPATH: here("node_modules/.python"), ...env },
+    },
+  );
+  const closed = once(child, "close");
+  let stderr = "";
+  child.stderr.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const next = async (): Promise<SdkResult> => {
+    const { done, value } = await lines.next();
+    if (done) throw new Error(`the worker exited: ${stderr}`);
+    return JSON.parse(value);
+  };
+  await next();
+  return {
+    call(operation, order = "") {
+      child.stdin.write(`${JSON.stringify({ operation, order })}\n`);
+      return next();
+    },
+    async [Symbol.asyncDispose]() {
+      child.kill();
+      await closed;
+    },
+  };
+};
