@@ -1,12 +1,12 @@
 /**
- * Work in PostgreSQL under a fencing token: begin, enter, the work, commit.
+ * Runs PostgreSQL transactions under a fencing token: BEGIN, `fenceline.enter`, the work, COMMIT.
  *
- * | what happened | what follows |
+ * | Failure | Result |
  * | --- | --- |
- * | the guard refused (FNC..) | rolled back; FenceRefusal, a stale token as StaleToken: never tried again |
- * | 40001, 40P01; session ended or connection lost before COMMIT | surely not applied: again in a new transaction, bounded |
- * | COMMIT without an answer, or the session ended during it | CommitUnknown: look before doing it again |
- * | anything else | rolled back and thrown on as it is |
+ * | The guard rejects the write (FNC..) | Rolled back. FenceRefusal or StaleToken; never retried |
+ * | 40001, 40P01, or a connection lost before COMMIT | Nothing was stored: retried a limited number of times |
+ * | No response to COMMIT, or the session ends during it | CommitUnknown |
+ * | Anything else | Rolled back and rethrown |
  */
 import type { Client, Pool, PoolClient } from "pg";
 import { FencelineError } from "../core/error.ts";
@@ -17,51 +17,51 @@ import { fenceRefusal, FenceRefusal } from "./refusal.ts";
 import { fieldOf, innermost, olderSchema, sqlstateOf } from "./sql-errors.ts";
 import { isInTransaction } from "./transaction.ts";
 
-/** A right, as `acquire` gives it, or as read from an agent's files. */
+/** A resource and its fencing token, from `acquire` or from the sidecar's files. */
 export interface Fence {
   /** `namespace/name`. */
   resource: string;
-  /** 1 … 9223372036854775807; text is decimal digits. A JavaScript number would lose some. */
+  /** 1 to 9223372036854775807, as a bigint or decimal text. A JavaScript number would lose precision. */
   token: bigint | string;
-  /** Aborted when the holder knows that the right is lost: then nothing new is begun. */
+  /** Aborted when the lease is lost. No transaction starts after that. */
   lost?: AbortSignal;
 }
 
 /** Isolation level of the transaction. */
 export type Isolation = "read committed" | "repeatable read" | "serializable";
 
-/** How the transaction is run. */
+/** Options of {@link withFence}. */
 export interface FenceOptions {
-  /** Default `read committed`; with a library other than pg what that library or the database says. */
+  /** Default: `read committed` with pg, otherwise the library's or the database's default. */
   isolation?: Isolation;
-  /** How often the work is tried at most. Default 5. */
+  /** Maximum number of tries. Default: 5. */
   attempts?: number;
   /**
-   * How far this brings the work, for {@link readCheckpoint}: JSON up to 16 KiB, committed with what the work writes or not at
-   * all. It is taken when the work has ended, which may set its fields. With several rights each resource gets it.
+   * Progress to commit atomically with the work, for {@link readCheckpoint}: JSON up to 16 KiB. It is serialized after
+   * the work finishes, so the work can set its fields. With several fences, it is saved for each resource.
    */
   checkpoint?: unknown;
-  /** Which one, where a resource has several. Default `main`. */
+  /** Distinguishes several checkpoints of one resource. Default: `main`. */
   checkpointName?: string;
 }
 
-/** COMMIT was sent and nobody knows what became of it: the work may have been stored, or not. */
+/** The outcome of COMMIT is unknown. Check the data or the checkpoint before retrying. */
 export class CommitUnknown extends FencelineError {
   override readonly name = "CommitUnknown";
   readonly code = "commit_unknown";
 }
 
-/** The transaction failed and the work went on: what a statement refused was swallowed. Nothing was stored. */
+/** The work swallowed a statement's error, so the transaction was rolled back and nothing was stored. */
 export class RolledBack extends FencelineError {
   override readonly name = "RolledBack";
   readonly code = "rolled_back";
 }
 
-/** Not applied, by whatever may pass by itself. */
-const passing = /^(40001|40P01|57P0[123]|08...|53...)$/;
+/** SQLSTATEs of temporary failures that store nothing. */
+const transientSqlstates = /^(40001|40P01|57P0[123]|08...|53...)$/;
 
-/** Of the driver or the network, with no word of the server. */
-const isSevered = (thrown: unknown): boolean => {
+/** A driver or network error, as opposed to a server response. */
+const isConnectionError = (thrown: unknown): boolean => {
   const error = innermost(thrown);
   return (
     /Connection terminated|Client has encountered a connection error|timeout exceeded when trying to connect/.test(
@@ -70,13 +70,13 @@ const isSevered = (thrown: unknown): boolean => {
   );
 };
 
-/** `broken`: the connection of the transaction is. Else an error of the network is that of the work's own errands. */
-const isPassing = (thrown: unknown, broken: boolean): boolean => {
+/** A network error counts only if this transaction's connection is `broken`; otherwise it came from the work. */
+const isTransient = (thrown: unknown, broken: boolean): boolean => {
   const sqlstate = sqlstateOf(thrown);
-  return sqlstate === undefined ? broken && isSevered(thrown) : passing.test(sqlstate);
+  return sqlstate === undefined ? broken && isConnectionError(thrown) : transientSqlstates.test(sqlstate);
 };
 
-/** The server refused to commit, in so many words; else it may have committed. */
+/** Whether the server explicitly rejected COMMIT. After any other error it may have committed. */
 const isRefusedCommit = (thrown: unknown): boolean => {
   const sqlstate = sqlstateOf(thrown);
   return sqlstate !== undefined && !/^(57P0|08|58|XX)/.test(sqlstate);
@@ -88,7 +88,7 @@ interface CheckedFence {
   lost: AbortSignal | undefined;
 }
 
-const checked = (fence: Fence): CheckedFence => {
+const checkFence = (fence: Fence): CheckedFence => {
   const token = typeof fence.token === "bigint" ? parseToken(String(fence.token)) : parseToken(fence.token);
   if (token === undefined || token < 1n)
     throw new TypeError(
@@ -97,58 +97,66 @@ const checked = (fence: Fence): CheckedFence => {
   return { resource: fence.resource, token, lost: fence.lost };
 };
 
-const entriesOf = (fences: Fence | readonly Fence[]): CheckedFence[] =>
-  ("resource" in fences ? [fences] : fences).map(checked);
+const checkFences = (fences: Fence | readonly Fence[]): CheckedFence[] =>
+  ("resource" in fences ? [fences] : fences).map(checkFence);
 
-const entering = (entries: readonly CheckedFence[]): string =>
+const enterSql = (entries: readonly CheckedFence[]): string =>
   `select ${entries.map(({ resource, token }) => `fenceline.enter(${literal(resource)}, ${token})`).join(", ")}`;
 
 /**
- * The statement that has to come first in a transaction of your own, as SQL without parameters. Throws a TypeError for a
- * token that is none.
+ * Returns the SQL statement, without parameters, to run first in a transaction that you manage yourself.
+ *
+ * @throws TypeError if a token is invalid.
+ * @example
+ * ```ts
+ * await client.query("begin");
+ * await client.query(enter(holding));
+ * ```
  */
-export const enter = (fences: Fence | readonly Fence[]): string => entering(entriesOf(fences));
+export const enter = (fences: Fence | readonly Fence[]): string => enterSql(checkFences(fences));
 
 const mainCheckpoint = "main";
 
-const saving = (entries: readonly CheckedFence[], checkpoint: unknown, name: string): string => {
+const saveCheckpointSql = (entries: readonly CheckedFence[], checkpoint: unknown, name: string): string => {
   const json = JSON.stringify(checkpoint);
-  if (json === undefined) throw new TypeError(`a checkpoint is JSON, and ${typeof checkpoint} has none`);
-  if (entries.length === 0) throw new TypeError("a checkpoint belongs to a resource, and there is none");
+  if (json === undefined) throw new TypeError(`a checkpoint must be JSON, not a ${typeof checkpoint}`);
+  if (entries.length === 0) throw new TypeError("a checkpoint requires at least one fence");
   const save = ({ resource }: CheckedFence): string =>
     `fenceline.save_checkpoint(${literal(resource)}, ${literal(json)}, ${literal(name)})`;
   return `select ${entries.map(save).join(", ")}`;
 };
 
-/** SQLSTATE of what a statement gets that belongs into a transaction, where none is open. */
+/** SQLSTATE no_active_sql_transaction. */
 const noTransaction = "25P01";
 
-const ownEnd = (): CommitUnknown =>
+const endedByWork = (): CommitUnknown =>
   new CommitUnknown(
-    "the work ended its own transaction: look what it stored, and leave COMMIT and ROLLBACK to withFence",
+    "the work ended its own transaction: check what it stored, and leave COMMIT and ROLLBACK to withFence",
   );
 
 const failedBefore = (): RolledBack =>
-  new RolledBack("nothing was stored: a statement of this transaction failed, and the work went on");
+  new RolledBack(
+    "nothing was stored: a statement of this transaction failed, and the work ignored the error",
+  );
 
-const noAnswer = (cause: unknown): CommitUnknown =>
-  new CommitUnknown("COMMIT got no answer: the work may have been stored, look before doing it again", {
+const noResponse = (cause: unknown): CommitUnknown =>
+  new CommitUnknown("COMMIT got no response: check whether the work was stored before retrying", {
     cause,
   });
 
 type Execute = (text: string) => Promise<unknown>;
 
-/** After the work. The first statement fails unless the transaction is open and sound. */
+/** Saves the checkpoint, after a savepoint has proved that the transaction is still open and has not failed. */
 const conclude = async (execute: Execute, save: (() => string) | undefined): Promise<void> => {
   await execute("savepoint fenceline").catch((error: unknown) => {
     const sqlstate = sqlstateOf(error);
-    throw sqlstate === noTransaction ? ownEnd() : sqlstate === "25P02" ? failedBefore() : error;
+    throw sqlstate === noTransaction ? endedByWork() : sqlstate === "25P02" ? failedBefore() : error;
   });
   if (save !== undefined) await execute(save());
 };
 
-/** Before try number `tries` + 1, in milliseconds. */
-const pauseMs = (tries: number): number => 20 * 2 ** tries * (1 + systemRandom.float());
+/** Backoff after `tries` failed tries. */
+const backoffMs = (tries: number): number => 20 * 2 ** tries * (1 + systemRandom.float());
 
 interface WithFence {
   <Result>(
@@ -166,12 +174,21 @@ interface WithFence {
 }
 
 /**
- * Runs `work` in one transaction under the tokens of `fences`, and commits it. `database` is a Pool or a connected Client
- * of pg, or the main object of Drizzle, Kysely, Knex or Prisma; `work` gets what that library gives for a transaction,
- * open and entered. It must be fit to run again, and neither commit nor roll back.
+ * Runs `work` in one transaction under the tokens of `fences`, and commits it. `database` is a pg Pool or connected
+ * Client, or a Postgres.js, Drizzle, Kysely, Knex or Prisma instance. `work` receives that library's transaction. It
+ * must be safe to run again, and must not commit or roll back.
  *
- * Rejects with StaleToken (stop working), another FenceRefusal, CommitUnknown, RolledBack, the reason of a `lost` signal,
- * a TypeError for a token that is none, or what `work` or the server threw.
+ * @throws `StaleToken` if a higher token was granted. Stop working.
+ * @throws {@link FenceRefusal} if the guard rejects the write for another reason.
+ * @throws {@link CommitUnknown} if the outcome of COMMIT is unknown.
+ * @throws {@link RolledBack} if `work` swallowed a statement's error.
+ * @throws `SchemaOutdated` if the guard is not installed or is too old.
+ * @throws TypeError if a token is invalid, or `database` is unsupported or already in a transaction.
+ * @throws The reason of an aborted `lost` signal, or any error from `work` or the server.
+ * @example
+ * ```ts
+ * await withFence(pool, holding, (tx) => tx.query("update orders set state = 'paid' where id = $1", [7]));
+ * ```
  */
 export const withFence: WithFence = async <Result>(
   database: object,
@@ -179,43 +196,49 @@ export const withFence: WithFence = async <Result>(
   work: (transaction: never) => PromiseLike<Result>,
   { isolation, attempts = 5, checkpoint, checkpointName = mainCheckpoint }: FenceOptions = {},
 ): Promise<Result> => {
-  const entries = entriesOf(fences);
-  const save = checkpoint === undefined ? undefined : () => saving(entries, checkpoint, checkpointName);
+  const entries = checkFences(fences);
+  const save =
+    checkpoint === undefined ? undefined : () => saveCheckpointSql(entries, checkpoint, checkpointName);
   const library = libraryOf(database);
   if (library === undefined && typeof Reflect.get(database, "connect") !== "function")
     throw new TypeError(
-      "withFence does not know this library: run the statement of enter() first in a transaction of your own",
+      "withFence does not support this library: run the statement of enter() first in a transaction of your own",
     );
   if (library === undefined && (await isInTransaction(database as Client)))
     throw new TypeError(
-      "withFence begins a transaction of its own: give it a pool, or a client that is in none; in one of your own run the statement of enter() first",
+      "withFence begins a transaction of its own: pass a pool or an idle client; inside your own transaction, run the statement of enter() first",
     );
   const run = work as (transaction: object) => PromiseLike<Result>;
   for (let tries = 1; ; tries += 1) {
     for (const { lost } of entries) lost?.throwIfAborted();
     try {
       return library === undefined
-        ? await once(database as Pool | Client, entries, run, isolation ?? "read committed", save)
-        : await onceIn(library, entries, run, isolation, save);
+        ? await runWithPg(database as Pool | Client, entries, run, isolation ?? "read committed", save)
+        : await runWithLibrary(library, entries, run, isolation, save);
     } catch (error) {
-      if (!(error instanceof Passing)) throw error;
+      if (!(error instanceof TransientFailure)) throw error;
       if (tries >= attempts) throw error.cause;
-      await systemClock.sleep(pauseMs(tries));
+      await systemClock.sleep(backoffMs(tries));
     }
   }
 };
 
 /**
- * The checkpoint that was committed last, or undefined where there is none. Once this has answered, no older token can commit
- * anything any more, nor can a COMMIT that got no answer: go on from there. `database` is what `withFence` takes, and it
- * rejects as that does.
+ * Returns the last committed checkpoint, or undefined if there is none. After it returns, neither an older token nor an
+ * unacknowledged COMMIT can still commit, so it is safe to resume from the result.
+ *
+ * @throws The errors of {@link withFence}, which accepts the same kinds of `database`.
+ * @example
+ * ```ts
+ * const nextLine = (await readCheckpoint<number>(pool, holding)) ?? 0;
+ * ```
  */
 export const readCheckpoint = async <Checkpoint = unknown>(
   database: object,
   fence: Fence,
   name: string = mainCheckpoint,
 ): Promise<Checkpoint | undefined> => {
-  const { resource, token, lost } = checked(fence);
+  const { resource, token, lost } = checkFence(fence);
   const text = `select fenceline.read_checkpoint(${literal(resource)}, ${token}, ${literal(name)})::text as value`;
   const execute =
     libraryOf(database)?.execute ?? ((client: object, text: string) => (client as PoolClient).query(text));
@@ -223,27 +246,27 @@ export const readCheckpoint = async <Checkpoint = unknown>(
     lost?.throwIfAborted();
     return execute(transaction, text);
   };
-  // Under no token: what it calls compares by itself.
+  // No fence is passed, because read_checkpoint checks the token itself.
   const result = await withFence(database, [], read, { isolation: "read committed" });
   const rows: { value: string | null }[] = Array.isArray(result) ? result : Object(result).rows;
   const value = rows[0]?.value ?? undefined;
   return value === undefined ? undefined : JSON.parse(value);
 };
 
-/** Rolled back, and worth another try. */
-class Passing extends Error {}
+/** The transaction was rolled back and can be retried. */
+class TransientFailure extends Error {}
 
-/** A connection for one transaction, and how it is given back. */
+/** A connection checked out for one transaction. */
 interface Connected {
   client: PoolClient | Client;
   release: (broken: boolean) => void;
 }
 
 /**
- * A session that is ended between two statements says so by an event, which unheard would end the process. After a pause
- * one read can bring both the connection and its end, so a promise would listen too late.
+ * pg reports a session terminated between statements as an `error` event, which crashes the process if unhandled. After
+ * a pause, one read can deliver both the connection and its termination, so a promise would attach the listener too late.
  */
-const connected = (database: Pool | Client, sever: (error: Error) => void): Promise<Connected> =>
+const checkOut = (database: Pool | Client, sever: (error: Error) => void): Promise<Connected> =>
   new Promise((resolve, reject) => {
     if (!("totalCount" in database)) {
       database.on("error", sever);
@@ -256,7 +279,7 @@ const connected = (database: Pool | Client, sever: (error: Error) => void): Prom
     });
   });
 
-const once = async <Result>(
+const runWithPg = async <Result>(
   database: Pool | Client,
   entries: readonly CheckedFence[],
   work: (client: object) => PromiseLike<Result>,
@@ -267,8 +290,8 @@ const once = async <Result>(
   const sever = (error: Error): void => {
     severed ??= error;
   };
-  const { client, release } = await connected(database, sever).catch((error: unknown) => {
-    throw isPassing(error, true) ? new Passing("no connection", { cause: error }) : error;
+  const { client, release } = await checkOut(database, sever).catch((error: unknown) => {
+    throw isTransient(error, true) ? new TransientFailure("no connection", { cause: error }) : error;
   });
   let broken = false;
   let over = false;
@@ -279,28 +302,28 @@ const once = async <Result>(
     let result: Result;
     try {
       await client.query(`begin isolation level ${isolation}`);
-      await client.query(entering(entries));
-      // A pool that was empty, or an advance, may have kept this one waiting.
+      await client.query(enterSql(entries));
+      // The lease may have been lost while waiting for a connection or for a concurrent grant.
       for (const { lost } of entries) lost?.throwIfAborted();
       result = await work(client);
       if (save !== undefined) await conclude((text) => client.query(text), save);
     } catch (error) {
-      broken = !(await rolledBack(client));
-      throw judged(error, broken);
+      broken = !(await tryRollback(client));
+      throw classifyError(error, broken);
     }
     broken = severed !== undefined;
-    if (broken) throw new Passing("not applied", { cause: severed });
+    if (broken) throw new TransientFailure("not applied", { cause: severed });
     client.on("notice", notice);
     try {
       const { command } = await client.query("commit");
-      if (over) throw ownEnd();
+      if (over) throw endedByWork();
       if (command !== "COMMIT") throw failedBefore();
       return result;
     } catch (error) {
       if (error instanceof RolledBack || error instanceof CommitUnknown || isRefusedCommit(error))
-        throw judged(error, false);
+        throw classifyError(error, false);
       broken = true;
-      throw noAnswer(error);
+      throw noResponse(error);
     }
   } finally {
     client.off("error", sever);
@@ -310,10 +333,10 @@ const once = async <Result>(
 };
 
 /**
- * The same in a transaction that a library begins and ends. Most libraries take a COMMIT that rolled back for a success,
- * so the last statement before it is one that fails unless the transaction is open and sound.
+ * One try in a transaction that a library manages. Most libraries report success when COMMIT actually rolled back, so
+ * the transaction is checked first.
  */
-const onceIn = async <Result>(
+const runWithLibrary = async <Result>(
   { transaction, execute }: TransactionLibrary,
   entries: readonly CheckedFence[],
   work: (transaction: object) => PromiseLike<Result>,
@@ -325,41 +348,41 @@ const onceIn = async <Result>(
     await transaction(async (open) => {
       try {
         if (isolation !== undefined) await execute(open, `set transaction isolation level ${isolation}`);
-        await execute(open, entering(entries));
+        await execute(open, enterSql(entries));
         for (const { lost } of entries) lost?.throwIfAborted();
         const result = await work(open);
         await conclude((text) => execute(open, text), save);
         ended = { result };
       } catch (error) {
-        // A server that answers, if only that the transaction has failed.
-        const answers =
+        // Any server response, even an error, shows that the connection is intact.
+        const responds =
           sqlstateOf(error) !== undefined ||
           (await execute(open, "select 1").then(
             () => true,
             (failure: unknown) => sqlstateOf(failure) !== undefined,
           ));
-        ended = { error: judged(error, !answers) };
+        ended = { error: classifyError(error, !responds) };
         throw error;
       }
     });
   } catch (error) {
-    if (ended === undefined) throw judged(error, true);
-    if ("result" in ended) throw isRefusedCommit(error) ? judged(error, false) : noAnswer(error);
+    if (ended === undefined) throw classifyError(error, true);
+    if ("result" in ended) throw isRefusedCommit(error) ? classifyError(error, false) : noResponse(error);
   }
   if (ended === undefined) throw new TypeError("the library began no transaction");
   if ("error" in ended) throw ended.error;
   return ended.result;
 };
 
-const judged = (error: unknown, broken: boolean): unknown => {
+const classifyError = (error: unknown, broken: boolean): unknown => {
   const refusal = fenceRefusal(error);
   if (refusal instanceof FenceRefusal) return refusal;
-  return isPassing(error, broken)
-    ? new Passing("not applied", { cause: error })
+  return isTransient(error, broken)
+    ? new TransientFailure("not applied", { cause: error })
     : (olderSchema(error) ?? error);
 };
 
-const rolledBack = (client: PoolClient | Client): Promise<boolean> =>
+const tryRollback = (client: PoolClient | Client): Promise<boolean> =>
   client.query("rollback").then(
     () => true,
     () => false,

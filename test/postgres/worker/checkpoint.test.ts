@@ -235,7 +235,7 @@ test("what is no checkpoint is refused, in one line, and nothing is stored", asy
   await expect(save("x".repeat(16_383))).rejects.toThrow(
     "a checkpoint is JSON of 1 to 16384 bytes, this one has 16385",
   );
-  await expect(save(() => 1)).rejects.toThrow("a checkpoint is JSON, and function has none");
+  await expect(save(() => 1)).rejects.toThrow("a checkpoint must be JSON, not a function");
   await expect(save(1, "")).rejects.toThrow("the name of a checkpoint has 1 to 255 characters");
   expect(await countOf(guarded)).toEqual({ rows: 0, lines: 0 });
   await save("x".repeat(16_382));
