@@ -7,7 +7,7 @@
 #   kubectl create secret generic orders-db -n shop --from-literal=url="$ISSUER_URL" --from-literal=worker="$WORKER_URL"
 #   kubectl apply -f two-writers.yaml
 #
-# Then pause the node of the one that writes, for longer than the lease (with kind: `docker pause`), and let it go on.
+# `npm run demo -- --kind` runs these steps, then pauses the writing pod for longer than its lease.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: { name: orders-db, namespace: shop }
