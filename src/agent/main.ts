@@ -19,6 +19,8 @@ import { serveProbes } from "./probes.ts";
 import { makePodHolds } from "./pod-holds.ts";
 import { makePodTask } from "./pod-task.ts";
 import { makeResourceHold } from "./resource-hold.ts";
+import { makePodReader } from "./pod-watch.ts";
+import { makeStartGate } from "./start-gate.ts";
 import { messageOf } from "../core/message.ts";
 
 export interface AgentEnvironment {
@@ -61,7 +63,8 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
   });
   const holder = makeHolder({ client: makeCoordinatorClient({ http, clock }), clock, random, log });
   const saved = openSavedHolds(config.stateDir);
-  const holds = config.resources.map((name) =>
+  if (!config.optedIn) log.warn({}, "the pod has no fenceline.dev/inject label; its containers run without a token");
+  const holds = (config.optedIn ? config.resources : []).map((name) =>
     makeResourceHold(config.namespace, name, {
       holder,
       saved,
@@ -87,19 +90,26 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
           log,
         });
   const skip = makeSkipNote(config.dir);
-  const podHolds = makePodHolds({ ...config, holds, saved, skip, task, clock, random, log });
+  const podHolds = makePodHolds({ ...config, holds, saved, skip, task, clock, random, log,
+    startGate: config.startGateDir === undefined ? undefined : makeStartGate(config.startGateDir, log),
+    readPod: makePodReader({ http, clock }),
+    stopsOnLoss: config.onLoss === "Terminate" && ![...config.probeTargets.values()].includes(null),
+  });
   const lifecycle = makeLifecycle({
     clock,
     log,
     process,
-    // Of an attempt at a task the controller reads it.
-    exitCode: () => (task !== undefined && hold?.view().state === "lost" ? lostExitCode : 0),
+    exitCode() {
+      const view = hold?.view();
+      // The controller releases a pod's lease only after its application has finished, so that is not a loss.
+      return task !== undefined && view?.state === "lost" && view.reason !== "released" ? lostExitCode : 0;
+    },
   });
   lifecycle.onStop("rights", releaseBoundMs, () => podHolds.end());
   podHolds.start();
   const [local, probes] = await Promise.all([
     serveLocalApi(config.localPort, { podHolds, task, clock, moments }),
-    serveProbes(config.probePort, podHolds),
+    serveProbes(config, podHolds, log),
   ]);
   log.info({ port: local.port, probePort: probes.port, wait: config.wait, onLoss: config.onLoss }, "serving");
   const collectAgain = (): void => {

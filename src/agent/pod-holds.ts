@@ -1,24 +1,25 @@
 /**
- * The rights of a pod, which belong together: asked for in the order of their names, so that two pods never wait for one
- * another, and begun anew together when one is lost.
+ * The leases of a pod. They are acquired in name order, so that two pods cannot deadlock, and are all acquired again when
+ * one is lost.
  *
- * | phase | all held | wait over without one | one lost | container starts again | the pod ends |
- * | --- | --- | --- | --- | --- | --- |
- * | asking | complete | failed (`Block` without time-out, `Start`: asks on) | not yet begun to work: asking anew; else stays | – | ended |
- * | complete | – | – | as shown by its state; `Start` with `Report`: asking anew once the others ran out | lost or finished: asking anew | ended |
- * | failed | – | – | – | asking anew, also when the gate asks again | ended |
- * | skipped | – | – | – | – | ended |
+ * | phase | start gate | next phase |
+ * | --- | --- | --- |
+ * | asking | closed | complete once every lease is held and the task has accepted the attempt; otherwise failed or skipped |
+ * | complete | open while every lease is live | after a loss or release, asking when `decideReacquire` or a postStart hook allows it |
+ * | failed | closed | asking when the gate container is restarted |
+ * | skipped | open | none: the containers exit 0 without running their command |
+ * | ended | closed | none |
  *
- * With `Skip` a resource that is busy before the app was ever let start leads to skipped: the pod ends with success. Where the
- * pod is an attempt at a FencedTask, that is begun between "all held" and complete; refused, it leads to failed.
+ * A standby (`Start` with `Report`) returns to asking as soon as its other leases have expired.
  */
 import type { LossAction, Wait } from "../api/agent-config.ts";
 import { after, elapsed, type MonoTime } from "../core/time.ts";
 import { acquireRetryMs } from "../holder/backoff.ts";
 import { slept, type WaitEnd } from "../holder/wait.ts";
-import type { RuntimeDeps } from "../runtime/deps.ts";
 import type { SkipNote } from "./files.ts";
 import type { PodTask } from "./pod-task.ts";
+import { type PodWatchDeps, watchPod } from "./pod-watch.ts";
+import type { StartGate } from "./start-gate.ts";
 import type { SavedHolds } from "./saved-holds.ts";
 import { isLive, type ResourceHold } from "./resource-hold.ts";
 import { errorOf } from "../core/message.ts";
@@ -48,7 +49,8 @@ export interface PodHolds {
   end(): Promise<void>;
 }
 
-export interface PodHoldsDeps extends RuntimeDeps {
+export interface PodHoldsDeps extends PodWatchDeps {
+  startGate: StartGate | undefined;
   holds: readonly ResourceHold[];
   saved: SavedHolds;
   skip: SkipNote;
@@ -67,9 +69,8 @@ const contactMs = 10_000;
 type NoRight = Exclude<WaitEnd, { kind: "granted" | "given_up" }>;
 
 export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
-  const { holds, saved, skip, task, wait, waitTimeoutMs, onLoss, clock, random, log } = deps;
+  const { holds, saved, skip, startGate, task, wait, waitTimeoutMs, onLoss, clock, random, log } = deps;
   const standby = wait === "Start" && onLoss === "Report";
-  const asksOnce = wait === "Fail" || wait === "Skip";
   const containers = new Set<string>();
   let phase: "asking" | "complete" | "failed" | "skipped" | "ended" = "asking";
   let failure: HoldFailure | undefined;
@@ -83,11 +84,56 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   let changing = false;
   /** Since when a right of the app is lost. */
   let lostAt: MonoTime | undefined;
+  /** Set while the pod's state is being watched after a loss or release. */
+  let watch: { finished: boolean; stop: AbortController } | undefined;
+  /** The application keeps running after a loss, and the pod contends again like a standby. */
+  let resuming = false;
+  /** The coordinator cannot report the pod's state, so only a postStart hook can start the next attempt. */
+  let needsPostStart = false;
+
+  /** Once the gate container has passed, nothing can fail the pod, so later acquisitions wait without limit. */
+  const isPastGate = (): boolean => opened && startGate !== undefined;
 
   const lostHold = (): ResourceHold | undefined => holds.find((hold) => hold.view().state === "lost");
 
+  const stopWatch = (): void => {
+    watch?.stop.abort();
+    watch = undefined;
+    needsPostStart = false;
+  };
+
+  const contendLater = async (hold: ResourceHold, finished: boolean): Promise<void> => {
+    stopWatch();
+    watch = { finished, stop: new AbortController() };
+    const { signal } = watch.stop;
+    const { resource } = hold;
+    const reason = finished ? "finished" : (hold.view().reason ?? "deadline");
+    const onPoll = (unsupported: boolean): void => {
+      needsPostStart = unsupported;
+      sync();
+    };
+    const next = await watchPod(deps, { resource, reason, gated: startGate !== undefined, onPoll }, signal);
+    if (next === "never" || signal.aborted) return;
+    log.info({ resource }, "contending for the lease again");
+    if (next === "restart") return begin(true);
+    resuming = true;
+    onHoldChange();
+  };
+
+  /** Brings the start gate and the pod watch in line with the current state. */
+  const sync = (): void => {
+    const isUsable = phase === "complete" && holds.every((hold) => isLive(hold.view()) && !hold.finished());
+    startGate?.set(isUsable || phase === "skipped" || needsPostStart);
+    if (changing || !opened || (phase !== "asking" && phase !== "complete")) return;
+    const lost = lostHold();
+    const ended = lost ?? holds.find((hold) => hold.finished());
+    const finished = lost === undefined;
+    if (ended !== undefined && watch?.finished !== finished) void contendLater(ended, finished);
+  };
+
   const decide = (next: typeof phase): void => {
     phase = next;
+    sync();
     decided.resolve();
   };
 
@@ -120,6 +166,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     until: MonoTime | undefined,
     signal: AbortSignal,
   ): Promise<NoRight | undefined> => {
+    const asksOnce = (wait === "Fail" || wait === "Skip") && !isPastGate();
     for (let failures = 1; ; failures += 1) {
       const left = until === undefined ? undefined : Math.max(0, elapsed(clock.mono(), until));
       const patience = asksOnce
@@ -141,7 +188,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const ask = async (signal: AbortSignal, returning: Promise<unknown>): Promise<void> => {
     await returning;
     const until =
-      wait === "Block" && waitTimeoutMs !== undefined ? after(clock.mono(), waitTimeoutMs) : undefined;
+      wait === "Block" && waitTimeoutMs !== undefined && !isPastGate() ? after(clock.mono(), waitTimeoutMs) : undefined;
     for (const hold of holds) {
       if (signal.aborted) return;
       if (isLive(hold.view()) || hold.finished()) continue;
@@ -176,7 +223,10 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     phase = "asking";
     failure = undefined;
     reported = false;
+    resuming = false;
     changing = true;
+    stopWatch();
+    sync();
     const returning = anew ? holds.map((hold) => hold.giveBack("waiting")) : [];
     changing = false;
     ask(signal, Promise.all(returning)).catch((error: unknown) => {
@@ -190,11 +240,14 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
 
   const onHoldChange = (): void => {
     lostAt = opened && lostHold() !== undefined ? (lostAt ?? clock.mono()) : undefined;
+    sync();
     const over = phase === "failed" || phase === "skipped" || phase === "ended";
     if (changing || over || lostHold() === undefined) return;
     if (!opened) return begin(true);
     round.abort();
-    if (!standby) return;
+    // Lets a restarted agent pass its startup probe. Until then the kubelet would not try to start any container.
+    if (isPastGate()) decide("complete");
+    if (!standby && !resuming) return;
     changing = true;
     const live = holds.filter((hold) => isLive(hold.view()));
     for (const hold of live) hold.letGo();
@@ -228,6 +281,9 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     fault() {
       const lost = lostHold();
       if (lost !== undefined) return `${lost.resource}: lost: ${lost.view().reason}`;
+      // Stops a container that started in spite of the start gate.
+      const awaited = isPastGate() && phase === "asking" && holds.find((hold) => hold.view().state === "waiting");
+      if (awaited) return `${awaited.resource}: not held`;
       return phase === "failed" ? failure?.detail : undefined;
     },
     workAfterLossMs: () => (lostAt === undefined ? 0 : elapsed(lostAt, clock.mono())),
@@ -256,6 +312,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     },
     async end() {
       round.abort();
+      stopWatch();
       decide("ended");
       await task?.flush();
       await giveAllBack();

@@ -1,11 +1,13 @@
-/** What the kubelet and Prometheus ask, on the pod's address: health, and nothing that is worth hiding. */
-import type { ServerResponse } from "node:http";
-import { probePaths, startedPath } from "../api/agent-config.ts";
+/** The endpoints for the kubelet and Prometheus. They listen on the pod's address and expose only health. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type AgentConfig, probePaths, probeVariable, startedPath } from "../api/agent-config.ts";
 import { type PlainServer, servePlain } from "../runtime/http/plain-server.ts";
+import type { Logger } from "../runtime/logger.ts";
+import { forwardProbe } from "./forward-probe.ts";
 import { metricsText } from "./metrics.ts";
 import type { PodHolds } from "./pod-holds.ts";
 
-const answer = (response: ServerResponse, status: number, text: string): void => {
+const respond = (response: ServerResponse, status: number, text: string): void => {
   response.writeHead(status, {
     "content-type": "text/plain; charset=utf-8",
     "content-length": Buffer.byteLength(text),
@@ -13,30 +15,53 @@ const answer = (response: ServerResponse, status: number, text: string): void =>
   response.end(text);
 };
 
-/** 200, or 503 with what is in the way. */
-const answerProbe = (response: ServerResponse, trouble: string | undefined): void =>
-  answer(response, trouble === undefined ? 200 : 503, `${trouble ?? "ok"}\n`);
+const respondToProbe = (response: ServerResponse, failure: string | undefined): void =>
+  respond(response, failure === undefined ? 200 : 503, `${failure ?? "ok"}\n`);
 
-/**
- * Answers once the app may start, however long that takes: a pod that waits is healthy, and a probe that fails meanwhile
- * would show as a warning each second.
- */
-const start = async (podHolds: PodHolds, response: ServerResponse): Promise<void> => {
-  const gone = new AbortController();
-  response.on("close", () => gone.abort());
-  answerProbe(response, (await podHolds.startable(gone.signal)) ? undefined : "the agent ends");
+const closeSignal = (response: ServerResponse): AbortSignal => {
+  const closed = new AbortController();
+  response.on("close", () => closed.abort());
+  return closed.signal;
 };
 
-const startedPattern = new RegExp(`^${startedPath("([a-z0-9-]{1,63})")}$`);
+const containerName = "([a-z0-9-]{1,63})";
+const startedPattern = new RegExp(`^${startedPath(containerName)}$`);
+const livePattern = new RegExp(`^${probePaths.live}/${containerName}$`);
 
-/** Serves until closed, on every address: the kubelet comes from outside the pod. Throws where the port cannot be had. */
-export const serveProbes = (port: number, podHolds: PodHolds): Promise<PlainServer> =>
-  servePlain({ local: false, port, connections: 64 }, ({ url = "" }, response) => {
-    if (url === probePaths.live) return answerProbe(response, podHolds.fault());
-    if (url === probePaths.startup) return void start(podHolds, response);
-    if (url === "/metrics") return answer(response, 200, metricsText(podHolds));
+/**
+ * Listens on every address, because the kubelet connects from outside the pod.
+ * @throws if the port is unavailable.
+ */
+export const serveProbes = (
+  { probePort, probeTargets }: Pick<AgentConfig, "probePort" | "probeTargets">,
+  podHolds: PodHolds,
+  log: Logger,
+): Promise<PlainServer> => {
+  // The response is delayed until the application may start: a failing probe would emit a warning event every second.
+  const startup = async (response: ServerResponse): Promise<void> =>
+    respondToProbe(response, (await podHolds.startable(closeSignal(response))) ? undefined : "the agent is stopping");
+
+  const liveness = async (container: string, { socket, headers }: IncomingMessage, response: ServerResponse) => {
+    const target = probeTargets.get(probeVariable(container));
+    if (!target) return respond(response, 404, "not found\n");
+    const fault = podHolds.fault();
+    if (fault !== undefined) return respondToProbe(response, fault);
+    const source = { host: socket.localAddress?.replace(/^::ffff:/, ""), userAgent: headers["user-agent"] ?? "kube-probe" };
+    const error = await forwardProbe(target, source, closeSignal(response));
+    if (error !== undefined) log.warn({ container, error }, "the container's own liveness probe failed");
+    respondToProbe(response, error);
+  };
+
+  return servePlain({ local: false, port: probePort, connections: 64 }, (request, response) => {
+    const { url = "" } = request;
+    if (url === probePaths.live) return respondToProbe(response, podHolds.fault());
+    if (url === probePaths.startup) return void startup(response);
+    if (url === "/metrics") return respond(response, 200, metricsText(podHolds));
+    const probed = livePattern.exec(url)?.[1];
+    if (probed !== undefined) return void liveness(probed, request, response);
     const container = startedPattern.exec(url)?.[1];
-    if (container === undefined) return answer(response, 404, "not found\n");
+    if (container === undefined) return respond(response, 404, "not found\n");
     podHolds.started(container);
-    answerProbe(response, undefined);
+    respondToProbe(response, undefined);
   });
+};

@@ -143,7 +143,11 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
 
   const releaseOf = async (holding: HolderAttempt | undefined): Promise<ReleaseEnd> => {
     const end = (await holding?.release()) ?? { kind: "never_held" };
-    if (end.kind !== "never_held") log.info({ resource, outcome: end.kind }, "the right was given back");
+    const fields = { resource, outcome: end.kind };
+    if (end.kind === "released") log.info(fields, "released the lease");
+    else if (end.kind === "gone") log.info({ ...fields, reason: end.reason }, "the lease had already ended");
+    else if (end.kind === "unknown")
+      log.warn({ ...fields, error: end.detail }, "release outcome unknown; the lease may be held until it expires");
     return end;
   };
 

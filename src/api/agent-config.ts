@@ -1,19 +1,6 @@
 /**
- * What an injected pod and its agent agree on: written by the webhook, read by the agent. The agent has no room for a
- * schema library, so this is read by hand and imports nothing that is not its own.
- *
- * An injected pod has, in this order before its own init containers:
- * - {@link agentContainer}, a native sidecar (`restartPolicy: Always`), arguments {@link agentArgs}, environment
- *   {@link agentEnv}. startupProbe: GET {@link probePaths}.startup on {@link probePort}, with a time-out and a
- *   failureThreshold that are never reached. Mounts: {@link appDir} and {@link stateDir} writable, credential and CA read-only.
- * - {@link gateContainer}, an ordinary init container, only where the app may have to stay away (`wait: Fail` or `Skip`,
- *   `Block` with a wait-timeout, an attempt at a FencedTask): arguments {@link gateArgs}. A sidecar cannot fail its pod, this
- *   one can: it ends with 0 when the app's containers may go on, else with the reason as its last words.
- *
- * With `wait: Skip` each container's command begins with the webhook's guard, which looks for {@link skippedFile}.
- *
- * With `on-loss: Terminate` a container of the app gets a livenessProbe GET {@link probePaths}.live; with or without it a
- * postStart httpGet of {@link startedPath}, both on {@link probePort} of the pod's address, where it has none of its own.
+ * The contract between the webhook and the agent, described in docs/guides/sidecar.md. It is parsed by hand because the
+ * agent loads no library.
  */
 import type { Environment } from "./environment.ts";
 
@@ -50,6 +37,20 @@ export const appDir = "/var/run/fenceline";
 export const skippedFile = "pod_skipped";
 /** The agent's own emptyDir: attempt, token and deadline, so that a restarted agent can judge its right. */
 export const stateDir = "/var/lib/fenceline";
+
+/** The start gate's mount point, and the link in its volume that containers mount by `subPath`. */
+export const startGateDir = "/var/run/fenceline-gate";
+export const startGateLink = "gate/current";
+
+/** A container's own liveness probe, which the agent runs. Without `http` it is a TCP probe. */
+export interface ProbeTarget {
+  port: number;
+  http?: { path: string; tls: boolean; headers: Record<string, string> };
+}
+
+/** The agent's environment variable with a container's {@link ProbeTarget} as JSON; `null` if it cannot be forwarded. */
+export const probeVariable = (container: string): string =>
+  `FENCELINE_LIVENESS_${container.toUpperCase().replaceAll("-", "_")}`;
 
 /** What an app finds in its environment. */
 export const appEnv = { dir: "FENCELINE_DIR", agentUrl: "FENCELINE_AGENT_URL" } as const;
@@ -93,6 +94,10 @@ export const agentEnv = {
   dir: "FENCELINE_DIR",
   /** Default {@link stateDir}. */
   stateDir: "FENCELINE_STATE_DIR",
+  /** The start gate's directory. Unset: the pod has no start gate. */
+  startGateDir: "FENCELINE_START_GATE_DIR",
+  /** The pod's opt-in label; default `true`. It is empty in a `kubectl debug` copy, which must not acquire. */
+  inject: "FENCELINE_INJECT",
   /** Default {@link localPort}; the gate reads it too. */
   localPort: "FENCELINE_LOCAL_PORT",
   /** Default {@link probePort}. */
@@ -116,6 +121,10 @@ export interface AgentConfig {
   caFile: string;
   dir: string;
   stateDir: string;
+  startGateDir: string | undefined;
+  optedIn: boolean;
+  /** By {@link probeVariable}. */
+  probeTargets: ReadonlyMap<string, ProbeTarget | null>;
   localPort: number;
   probePort: number;
   logLevel: "debug" | "info" | "warn" | "error";
@@ -141,6 +150,19 @@ export const readResources = (text: string): string[] => {
   if (names.length === 0 || names.length > resourcesMax)
     throw new AgentConfigError(`${names.length} resources: give 1 to ${resourcesMax} names, comma-separated`);
   return names;
+};
+
+const readProbeTargets = (env: Environment): AgentConfig["probeTargets"] => {
+  const targets = new Map<string, ProbeTarget | null>();
+  for (const [name, value = ""] of Object.entries(env)) {
+    if (!name.startsWith(probeVariable(""))) continue;
+    try {
+      targets.set(name, JSON.parse(value) as ProbeTarget | null);
+    } catch (cause) {
+      throw new AgentConfigError(`${name} is not valid JSON: let the webhook set it`, { cause });
+    }
+  }
+  return targets;
 };
 
 /** Reads the environment; throws an {@link AgentConfigError} that names the variable. */
@@ -195,6 +217,9 @@ export const readAgentConfig = (env: Environment): AgentConfig => {
     caFile: required(agentEnv.caFile),
     dir: given(agentEnv.dir) ?? appDir,
     stateDir: given(agentEnv.stateDir) ?? stateDir,
+    startGateDir: given(agentEnv.startGateDir),
+    optedIn: (env[agentEnv.inject] ?? "true") === "true",
+    probeTargets: readProbeTargets(env),
     localPort: whole(agentEnv.localPort, 0, 65_535) ?? localPort,
     probePort: whole(agentEnv.probePort, 0, 65_535) ?? probePort,
     logLevel: oneOf(agentEnv.logLevel, ["debug", "info", "warn", "error"], "info"),

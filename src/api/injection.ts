@@ -1,5 +1,7 @@
 /** How a pod opts in, what its annotations may say, and the words of AdmissionReview v1. */
 import { z } from "zod";
+import { containersAnnotation, proxiesAnnotation } from "../core/pod-roles.ts";
+import { objectMetaSchema } from "./k8s.ts";
 import { group } from "./names.ts";
 
 /** On the pod or its template. */
@@ -11,7 +13,9 @@ export const podAnnotations = {
   onLoss: `${group}/on-loss`,
   wait: `${group}/wait`,
   waitTimeout: `${group}/wait-timeout`,
-  containers: `${group}/containers`,
+  containers: containersAnnotation,
+  proxies: proxiesAnnotation,
+  yieldAfter: `${group}/yield-after`,
   agentCpu: `${group}/agent-cpu`,
   agentMemory: `${group}/agent-memory`,
 } as const;
@@ -41,6 +45,23 @@ export const shapes = {
 
 /** Longest `wait-timeout`, in seconds: a week. */
 export const waitTimeoutMax = 604_800;
+
+export const defaultYieldSeconds = 60;
+export const yieldMessage = `give whole seconds from 1 to ${waitTimeoutMax}, or Never`;
+
+/** Parses `yield-after`. Returns undefined for an invalid value. */
+export const readYieldSeconds = (text: string): number | undefined => {
+  if (text === "Never") return Infinity;
+  return shapes.seconds.test(text) && Number(text) <= waitTimeoutMax ? Number(text) : undefined;
+};
+
+const quantities = z.record(z.string(), z.string()).optional();
+const limitRangeItem = z.object({ type: z.string(), min: quantities, max: quantities, maxLimitRequestRatio: quantities });
+export type LimitRangeItem = z.infer<typeof limitRangeItem>;
+export const limitRangeSchema = z.object({
+  metadata: objectMetaSchema,
+  spec: z.object({ limits: z.array(limitRangeItem).nullish() }),
+});
 
 /** Bounds of the agent's resources: thousandths of a core, and MiB. */
 export const agentBounds = { cpu: { least: 10, most: 1000 }, memory: { least: 48, most: 512 } } as const;

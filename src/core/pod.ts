@@ -156,6 +156,8 @@ export const classifyPod = (pod: PodFacts): PodLifecycle => {
     };
   }
 
+  // The kubelet does not retry the containers behind a gated init container, so their status may be out of date.
+  if (all.some(({ gated, role }) => gated && role !== "application")) return { ...facts, state: "Gated" };
   // A broken helper container matters only while the application is not running.
   const required = all.filter((each) => (isRunning ? each.fenced : each.role !== "agent"));
   const cause = findCause(required, "obstacle");

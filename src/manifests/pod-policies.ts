@@ -20,9 +20,11 @@ import {
   shapes,
   waitTimeoutMax,
   webhookName,
+  yieldMessage,
 } from "../api/injection.ts";
 import { taskNameMax } from "../api/fenced-task.ts";
 import { group, taskLabel } from "../api/names.ts";
+import { knownProxies } from "../core/pod-roles.ts";
 import { both, cel, type Policy, type Validation } from "./policy.ts";
 
 const either = (...parts: string[]): string => parts.join(" || ");
@@ -38,7 +40,9 @@ const port = (path: string): string => `string(${path}) == '${probePort}'`;
 /** An opted-in pod is made with our agent or not at all, and stays what it is. */
 export const podPolicy = (repository: string): Policy => {
   const untouched = "oldObject != null || variables.inject != 'true'";
-  const hasOurImage = `(c.image.startsWith(${cel(`${repository}:`)}) || c.image.startsWith(${cel(`${repository}@`)}))`;
+  // A mirror replaces or prefixes the registry and keeps the path. The chart substitutes the repository, so CEL splits it.
+  const path = `${cel(repository)}.substring(${cel(repository)}.indexOf('/') + 1)`;
+  const hasOurImage = `[':', '@'].exists(end, c.image.startsWith(${cel(repository)} + end) || c.image.contains('/' + ${path} + end))`;
   const isOurs = both(
     hasOurImage,
     "!has(c.command)",
@@ -76,7 +80,7 @@ export const podPolicy = (repository: string): Policy => {
       },
       {
         expression: either(untouched, `variables.agents.all(c, ${isOurs})`),
-        message: `the container ${agentContainer} is not the one that Fenceline injects (image of ${repository}, its arguments, port and probe): remove it from the pod, and let the webhook add it`,
+        message: `the container ${agentContainer} is not the one that Fenceline injects (image of ${repository} or a mirror of it, its arguments, port and probe): remove it from the pod, and let the webhook add it`,
         reason: "Forbidden",
       },
       {
@@ -157,6 +161,12 @@ const isWindows = either(
 /** Stands for a label that was forgotten: no label has this value. */
 const forgotten = cel("-");
 
+/** CEL: container `c` has no liveness probe, or one that the agent can forward. */
+const stopsOnLoss = either(
+  "!has(c.livenessProbe)",
+  ...["httpGet", "tcpSocket"].map((kind) => `has(c.livenessProbe.${kind}) && !has(c.livenessProbe.${kind}.host)`),
+);
+
 const common: Validation[] = [
   {
     expression: `variables.inject != ${forgotten}`,
@@ -184,6 +194,12 @@ const common: Validation[] = [
   oneOf(podAnnotations.onLoss, lossActions),
   oneOf(podAnnotations.wait, waits),
   noted(
+    podAnnotations.yieldAfter,
+    "Never",
+    (text) => either(`${text} == 'Never'`, both(shaped(text, shapes.seconds), `int(${text}) <= ${waitTimeoutMax}`)),
+    yieldMessage,
+  ),
+  noted(
     podAnnotations.waitTimeout,
     "1",
     (text) => both(shaped(text, shapes.seconds), `int(${text}) <= ${waitTimeoutMax}`),
@@ -198,7 +214,7 @@ const common: Validation[] = [
       `!(${cel(podAnnotations.containers)} in variables.template.?metadata.?annotations.orValue({}))`,
       both(
         "size(variables.covered) > 0",
-        "variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name))",
+        "variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))",
       ),
     ),
     message: `${refused}: ${podAnnotations.containers} of the pod template names a container that is not there, or none: correct it, or remove it`,
@@ -208,8 +224,8 @@ const common: Validation[] = [
       "variables.wait != 'Skip'",
       both(
         "variables.template.spec.?restartPolicy.orValue('Always') != 'Always'",
-        "variables.template.spec.containers.all(c, has(c.command))",
-        "variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.?restartPolicy.orValue('') == 'Always')",
+        "variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies)",
+        "variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')",
       ),
     ),
     message: `${refused}: ${podAnnotations.wait}: Skip holds back the command of each container: name it in each, and set restartPolicy to Never`,
@@ -233,7 +249,7 @@ const common: Validation[] = [
   quantity(podAnnotations.agentMemory, shapes.memory, "Mi", agentBounds.memory, memoryMessage),
   {
     expression: "!variables.template.spec.?hostNetwork.orValue(false)",
-    message: `${refused}: on the host's network the ports of two agents would meet. Remove hostNetwork`,
+    message: `${refused}: on the host's network agent ports would conflict. Remove hostNetwork`,
   },
   {
     expression: `!(${isWindows})`,
@@ -242,9 +258,12 @@ const common: Validation[] = [
   {
     expression: either(
       `${note(podAnnotations.onLoss)} == 'Report'`,
-      `variables.template.spec.containers.all(c, !has(c.livenessProbe) || size(variables.covered) > 0 && !(c.name in variables.covered))`,
+      both(
+        `variables.template.spec.containers.all(c, ${stopsOnLoss} || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies))`,
+        `variables.template.spec.?initContainers.orValue([]).all(c, ${stopsOnLoss} || !(c.name in variables.covered))`,
+      ),
     ),
-    message: `a container with a livenessProbe of its own keeps it and is not stopped when its right is lost: let it watch its state, or remove the probe`,
+    message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state",
   },
 ];
 
@@ -262,7 +281,7 @@ const ofJobs = (job: string): Validation[] => [
   {
     expression: "variables.template.spec.?restartPolicy.orValue('') == 'Never'",
     message:
-      "a container that is restarted in place waits for no right: set restartPolicy to Never, so that each attempt is a pod of its own",
+      "after a lost lease, a restart in place is delayed by the kubelet's back-off: set restartPolicy to Never, so that each attempt is a pod of its own",
   },
 ];
 
@@ -310,6 +329,7 @@ const warning = (apiGroup: string, plural: string, template: string, more: reado
         name: "task",
         expression: `variables.template.?metadata.?labels[?${cel(taskLabel)}].orValue('')`,
       },
+      { name: "proxies", expression: `${list(knownProxies)} + ${names(podAnnotations.proxies)}` },
       { name: "covered", expression: names(podAnnotations.containers) },
     ],
     validations: [...common, ...more],

@@ -4,7 +4,7 @@ import type { ControllerConfig } from "../api/config.ts";
 import { leaderLease } from "../api/names.ts";
 import { type DriverOverrides, startBoundaries } from "../boundary/registry.ts";
 import { makeController } from "../controller/resource/controller.ts";
-import { releaseForEndedPods } from "../controller/resource/ended-pods.ts";
+import { watchHolderPods } from "../controller/resource/holder-pods.ts";
 import { makeUnservedCount } from "../controller/resource/unserved.ts";
 import { runTasks } from "../controller/task/controller.ts";
 import { makeAuth } from "../coordinator/auth.ts";
@@ -14,6 +14,7 @@ import { addRoutes } from "../coordinator/http.ts";
 import { makeLeaseCache } from "../coordinator/lease-cache.ts";
 import { makeAcquireRefusalEvents } from "../coordinator/rejection-events.ts";
 import { makeResourceReader, makeStateReader } from "../coordinator/resources.ts";
+import { addPodRoute } from "../coordinator/pod-http.ts";
 import { addTaskRoutes, refuseTasks } from "../coordinator/task-http.ts";
 import { makeTaskResources } from "../coordinator/task-resource.ts";
 import { makePeerWaiters } from "../coordinator/peer-waiters.ts";
@@ -41,6 +42,7 @@ import { makeTasks } from "../task-store/tasks.ts";
 import { makeWatches, type WatchDeps, type Watches } from "./watches.ts";
 import { type Certificates, makeCertificates } from "../certificates/certificates.ts";
 import { makeInjectionRefusalEvents } from "../webhook/events.ts";
+import { watchLimitRanges } from "../webhook/limit-ranges.ts";
 import { addInjection } from "../webhook/route.ts";
 
 export interface ServeEnvironment {
@@ -180,13 +182,14 @@ interface Place {
 /** The API that holders call, and the webhook. */
 const addApi = (
   api: HttpsApp,
-  { config, client, clock, log, metrics }: Base,
+  base: Base,
   { coordinator, state, events, tasks, taskResources, watches: { resources } }: Parts,
-  isEnding: () => boolean,
+  stopping: AbortSignal,
 ): void => {
+  const { config, client, clock, log, metrics } = base;
   // A caller with a kept connection would stay with the one that leaves.
   api.addHook("onRequest", async (_request, reply) => {
-    if (isEnding()) reply.header("connection", "close");
+    if (stopping.aborted) reply.header("connection", "close");
   });
   const auth = makeAuth({ client, clock });
   const recordRefusal = makeAcquireRefusalEvents(events);
@@ -200,12 +203,14 @@ const addApi = (
     },
     state,
   });
+  addPodRoute(api, { auth, client });
   if (config.tasks)
     addTaskRoutes(api, { auth, client, tasks, resources: taskResources, namespaces: config.watchNamespaces });
   else refuseTasks(api);
   if (config.injection !== undefined)
     addInjection(api, {
       settings: config.injection,
+      limitsIn: watchLimitRanges(base, config.watchNamespaces, stopping),
       duration: metrics.webhookDuration,
       onRefused: makeInjectionRefusalEvents({ resources, events }),
     });
@@ -237,7 +242,7 @@ const makeOps = (
 /** What one replica does for all, for as long as it leads. Returns what ends it. */
 const campaign = (
   base: Base,
-  { controller, shared, cache, tasks, taskResources }: Parts,
+  { controller, shared, cache, tasks, taskResources, watches }: Parts,
   { replica, certificates }: Place,
 ): (() => Promise<void>) => {
   const { config, random } = base;
@@ -256,7 +261,7 @@ const campaign = (
         controller.run(signal),
         certificates.run(signal),
         shared.boundaries.watch((resource) => controller.boundaryChanged(resource), signal),
-        releaseForEndedPods({ ...shared, namespaces, onPod }, signal),
+        watchHolderPods({ ...shared, cache, resources: watches.resources, namespaces, onPod }, signal),
         config.tasks &&
           runTasks({ ...shared, namespaces, tasks, observed: cache, resources: taskResources }, signal),
       ]);
@@ -342,7 +347,7 @@ export const serve = async (config: ControllerConfig, environment: ServeEnvironm
   const parts = makeParts(base, place, local);
   const isEnding = () => lifecycle.stopping.aborted;
   local?.extend(api);
-  addApi(api, base, parts, isEnding);
+  addApi(api, base, parts, lifecycle.stopping);
   const ops = makeOps(base, parts.watches, isEnding, environment.processMetrics);
   const watching = startWatches(parts.watches);
   endInOrder(lifecycle, parts, {

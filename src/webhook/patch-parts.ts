@@ -1,6 +1,6 @@
 /**
- * What injection adds to a pod, written out with every default that the API server would fill in: what it stores
- * equals what is here, so that a second look finds nothing to change.
+ * The objects that injection adds to a pod. They spell out every API server default, so that a reinvocation finds no
+ * difference.
  */
 import {
   agentArgs,
@@ -16,11 +16,15 @@ import {
   probePort,
   skippedFile,
   startedPath,
+  startGateDir,
+  startGateLink,
   stateDir,
   type Wait,
 } from "../api/agent-config.ts";
-import { authorityKey, authorityMap } from "../api/injection.ts";
+import { authorityKey, authorityMap, injectLabel } from "../api/injection.ts";
 import { audience } from "../api/names.ts";
+import { startGateVolume } from "../core/pod-roles.ts";
+import { type AgentResources, defaultCpuLimit } from "./agent-resources.ts";
 
 /** What the installation decides. */
 export interface InjectionSettings {
@@ -45,10 +49,10 @@ export interface PodOptions {
   onLoss: LossAction;
   /** The FencedTask that the pod is an attempt at, and the attempt's name where its Job has one. */
   task: { name: string; attempt: string | undefined } | undefined;
-  /** Which app containers get mount and variables; undefined: all. */
+  /** The containers that receive the token. Undefined: all application containers. */
   containers: ReadonlySet<string> | undefined;
-  cpu: number;
-  memory: number;
+  cpu: number | undefined;
+  memory: number | undefined;
 }
 
 /** Names in the pod that are ours. */
@@ -56,6 +60,7 @@ export const volumeNames = {
   app: "fenceline",
   state: "fenceline-state",
   credential: "fenceline-credential",
+  startGate: startGateVolume,
 } as const;
 
 /**
@@ -63,9 +68,6 @@ export const volumeNames = {
  * Ours lies in it, so that the agent has no credential but its own.
  */
 const credentialDir = "/var/run/secrets/kubernetes.io/serviceaccount";
-
-/** More than an idle agent takes: a throttled one would renew late. Thousandths of a core. */
-const cpuLimit = 500;
 
 const cpuText = (milli: number): string => (milli % 1000 === 0 ? String(milli / 1000) : `${milli}m`);
 
@@ -85,26 +87,33 @@ export const volumes: readonly { name: string }[] = [
       ],
     },
   } as { name: string },
+  { name: volumeNames.startGate, ...inMemory },
 ];
 
 /** The largest number that Kubernetes takes for seconds and counts: 68 years. */
 const noLimit = 2_147_483_647;
 
-const probe = (path: string) => ({ httpGet: { path, port: probePort, scheme: "HTTP" } });
+export const agentProbe = (path: string) => ({ httpGet: { path, port: probePort, scheme: "HTTP" } });
+
+/** The CPU time allowed for an agent restart, in milliseconds. */
+const restartCpuMs = 400;
 
 /**
- * Three misses at one a second: one crash of the agent ends no app, a lost right or a dead agent does. One that says
- * nothing at all may be short of a processor and hold its right still: it has 5 s for each answer.
+ * Three failures, one per second: the application survives one agent crash, but not a lost lease or a dead agent. A
+ * throttled agent restarts more slowly and gets more tries. The timeout allows for brief CPU starvation.
  */
-export const livenessProbe = {
-  ...probe(probePaths.live),
+export const livenessProbe = (agentCpuLimit: number) => ({
+  ...agentProbe(probePaths.live),
   timeoutSeconds: 5,
   periodSeconds: 1,
   successThreshold: 1,
-  failureThreshold: 3,
-};
+  failureThreshold: 3 + (agentCpuLimit < defaultCpuLimit ? Math.ceil(restartCpuMs / agentCpuLimit) : 0),
+});
 
-export const postStart = (container: string) => probe(startedPath(container));
+export const postStart = (container: string) => agentProbe(startedPath(container));
+
+/** An empty directory that the kubelet can mount only while the lease is held. */
+export const startGateMount = { name: volumeNames.startGate, mountPath: startGateDir, subPath: startGateLink, readOnly: true };
 
 export const appMount = { name: volumeNames.app, mountPath: appDir, readOnly: true };
 
@@ -145,22 +154,28 @@ const field = (name: string, fieldPath: string) => ({
 
 const credentialMount = { name: volumeNames.credential, mountPath: credentialDir, readOnly: true };
 
-/**
- * The init containers that go before all others. `guaranteed`: every other container has limits equal to its requests,
- * and so have ours, so that the pod keeps its class of service.
- */
+export interface InjectedContainer {
+  [field: string]: unknown;
+  name: string;
+  image: string;
+  env?: readonly { name: string }[];
+  volumeMounts: readonly { name: string }[];
+}
+
+/** The agent and, if the pod may have to fail, the gate. `variables` are added to the agent's environment. */
 export const initContainers = (
   settings: InjectionSettings,
   options: PodOptions,
-  guaranteed: boolean,
-): { name: string }[] => {
-  const { cpu, memory } = options;
+  { cpuRequest, cpuLimit, memory }: AgentResources,
+  variables: readonly { name: string; value: string }[],
+): InjectedContainer[] => {
+  const hasStartGate = options.wait !== "Start";
   const common = {
     image: settings.image,
     imagePullPolicy: settings.imagePullPolicy,
     resources: {
-      limits: { cpu: cpuText(guaranteed ? cpu : Math.max(cpu, cpuLimit)), memory: `${memory}Mi` },
-      requests: { cpu: cpuText(cpu), memory: `${memory}Mi` },
+      limits: { cpu: cpuText(cpuLimit), memory: `${memory}Mi` },
+      requests: { cpu: cpuText(cpuRequest), memory: `${memory}Mi` },
     },
     securityContext: settings.openshift === true ? restricted : { ...restricted, ...user },
     terminationMessagePath: "/dev/termination-log",
@@ -187,12 +202,15 @@ export const initContainers = (
       { name: agentEnv.tokenFile, value: `${credentialDir}/token` },
       { name: agentEnv.caFile, value: `${credentialDir}/${authorityKey}` },
       { name: agentEnv.logLevel, value: settings.logLevel },
+      field(agentEnv.inject, `metadata.labels['${injectLabel}']`),
+      ...(hasStartGate ? [{ name: agentEnv.startGateDir, value: startGateDir }] : []),
+      ...variables,
     ],
     ports: [{ name: "fenceline", containerPort: probePort, protocol: "TCP" }],
     restartPolicy: "Always",
     // One question, answered when the app may start. An agent that starts again is asked again.
     startupProbe: {
-      ...probe(probePaths.startup),
+      ...agentProbe(probePaths.startup),
       timeoutSeconds: noLimit,
       periodSeconds: 1,
       successThreshold: 1,
@@ -202,6 +220,7 @@ export const initContainers = (
       { name: volumeNames.app, mountPath: appDir },
       { name: volumeNames.state, mountPath: stateDir },
       credentialMount,
+      ...(hasStartGate ? [{ name: volumeNames.startGate, mountPath: startGateDir }] : []),
     ],
   };
   const mayFail =

@@ -15,13 +15,16 @@ import {
   type PodToInject,
   readCpu,
   readMemory,
+  readYieldSeconds,
+  yieldMessage,
   shapes,
   waitTimeoutMax,
 } from "../api/injection.ts";
 import { taskNameMax } from "../api/fenced-task.ts";
 import { group, jobNameLabel, taskLabel } from "../api/names.ts";
 import { shown } from "../api/text.ts";
-import type { InjectionSettings, PodOptions } from "./patch-parts.ts";
+import { splitNames } from "../core/pod-roles.ts";
+import type { PodOptions } from "./patch-parts.ts";
 
 /** Thrown with one line that says what is wrong with the pod, and what to do. */
 export class InjectionRefused extends Error {}
@@ -69,7 +72,6 @@ const readTask = (
 /** What labels and annotations say; throws {@link InjectionRefused} for what cannot be meant. */
 export const readPodOptions = (
   { annotations, labels }: PodToInject["metadata"],
-  settings: InjectionSettings,
 ): PodOptions => {
   const notes = oursOf(annotations ?? {});
   const oneOf = <T extends string>(key: string, words: readonly T[], otherwise: T): T => {
@@ -83,10 +85,9 @@ export const readPodOptions = (
     key: string,
     read: (text: string) => number | undefined,
     say: string,
-    otherwise: number,
   ) => {
     const text = notes[key];
-    if (text === undefined) return otherwise;
+    if (text === undefined) return undefined;
     const value = read(text);
     if (value === undefined) throw new InjectionRefused(`${key} is ${shown(text)}: ${say}`);
     return value;
@@ -110,10 +111,9 @@ export const readPodOptions = (
         `${podAnnotations.waitTimeout} goes with ${podAnnotations.wait}: Block, and this pod has ${wait}: remove one of them`,
       );
   }
-  const containers = notes[podAnnotations.containers]
-    ?.split(",")
-    .map((name) => name.trim())
-    .filter((name) => name !== "");
+  // Only validated here: the controller reads it from the pod.
+  quantity(podAnnotations.yieldAfter, readYieldSeconds, yieldMessage);
+  const containers = splitNames(notes[podAnnotations.containers]);
   if (containers?.length === 0)
     throw new InjectionRefused(`${podAnnotations.containers} names no container: name one, or remove it`);
   const resources = resourcesOf(named);
@@ -124,8 +124,8 @@ export const readPodOptions = (
     task: readTask(labels ?? {}, resources, wait),
     onLoss: oneOf<LossAction>(podAnnotations.onLoss, lossActions, "Terminate"),
     containers: containers === undefined ? undefined : new Set(containers),
-    cpu: quantity(podAnnotations.agentCpu, readCpu, cpuMessage, settings.cpu),
-    memory: quantity(podAnnotations.agentMemory, readMemory, memoryMessage, settings.memory),
+    cpu: quantity(podAnnotations.agentCpu, readCpu, cpuMessage),
+    memory: quantity(podAnnotations.agentMemory, readMemory, memoryMessage),
   };
 };
 

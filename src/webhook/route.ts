@@ -1,7 +1,7 @@
 /** The webhook's HTTP route: an AdmissionReview in, its answer out, without a call to the API server. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { bodyMaxBytes } from "../api/http.ts";
-import type { AdmissionRequest } from "../api/injection.ts";
+import type { AdmissionRequest, LimitRangeItem } from "../api/injection.ts";
 import { admissionReview, injectPath, reviewMaxBytes } from "../api/injection.ts";
 import { problem } from "../api/problem.ts";
 import { parse } from "../api/text.ts";
@@ -11,6 +11,8 @@ import { inject, type Injection, type InjectionSettings } from "./inject.ts";
 
 export interface RouteDeps {
   settings: InjectionSettings;
+  /** The cached LimitRanges of a namespace. */
+  limitsIn?: (namespace: string) => readonly LimitRangeItem[];
   /** Observes the seconds of every answer. */
   duration: { observe(seconds: number): void };
   /** Called for each refused pod, except in a dry run. Returns at once. */
@@ -59,7 +61,7 @@ const isNewPod = ({ kind, operation }: AdmissionRequest): boolean =>
   operation === "CREATE" && kind.group === "" && kind.version === "v1" && kind.kind === "Pod";
 
 /** Adds the route of the webhook to the server of the API. */
-export const addInjection = (app: HttpsApp, { settings, duration, onRefused }: RouteDeps): void => {
+export const addInjection = (app: HttpsApp, { settings, limitsIn, duration, onRefused }: RouteDeps): void => {
   const limited = makeLimitEach(largeEach);
   /** Resolves when it is this request's turn, which lasts until its end. */
   const begin = async ({ ip, headers }: FastifyRequest, { raw }: FastifyReply): Promise<void> => {
@@ -77,7 +79,7 @@ export const addInjection = (app: HttpsApp, { settings, duration, onRefused }: R
     if (!read.ok)
       throw new ProblemError(problem("invalid_request", read.refusal.message, { field: read.refusal.field }));
     const asked = read.value.request;
-    const injection: Injection = isNewPod(asked) ? inject(asked.object, settings) : { outcome: "nothing" };
+    const injection: Injection = isNewPod(asked) ? inject(asked.object, settings, limitsIn?.(asked.namespace)) : { outcome: "nothing" };
     if (injection.outcome === "refused" && asked.dryRun !== true) {
       const { message, resources, owner } = injection;
       onRefused({ namespace: asked.namespace, pod: asked.name, owner, message, resources });

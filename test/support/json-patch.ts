@@ -1,4 +1,4 @@
-import type { Operation } from "../../src/webhook/inject.ts";
+import type { Operation } from "../../src/webhook/json-patch.ts";
 
 interface Found {
   parent: unknown[] | Record<string, unknown>;
@@ -18,6 +18,12 @@ const find = (root: unknown, path: string): Found => {
 };
 
 const applyOne = (root: unknown, operation: Operation): void => {
+  if (operation.op === "move") {
+    const source = find(root, operation.from);
+    const value: unknown = Reflect.get(source.parent, source.key);
+    applyOne(root, { op: "remove", path: operation.from });
+    return applyOne(root, { op: "add", path: operation.path, value });
+  }
   const { parent, key } = find(root, operation.path);
   if (!Array.isArray(parent)) {
     if (operation.op !== "add" && !(key in parent)) throw new Error(`${operation.path}: nothing there`);

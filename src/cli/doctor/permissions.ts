@@ -29,6 +29,7 @@ export const servedRights = rightsOf([
   [group, ["fencedresources", "fencedtasks"], ["get", "list", "watch"]],
   [group, ["fencedresources/status", "fencedtasks/status"], ["update", "patch"]],
   ["events.k8s.io", ["events"], ["create", "patch"]],
+  ["", ["limitranges"], ["list", "watch"]],
   ["", ["pods"], ["get", "list", "watch"]],
   ["batch", ["jobs"], ["get", "list", "watch", "create", "patch"]],
   ["", ["configmaps"], ["get", "patch"], authorityMap],

@@ -1,0 +1,64 @@
+/** After a lease has ended, polls the pod's state through the coordinator: the agent has no Kubernetes permissions. */
+import { type PodLifecycle, podStates } from "../core/pod.ts";
+import { decideReacquire, type Interruption } from "../core/pod-lease.ts";
+import { elapsed } from "../core/time.ts";
+import { answerMs } from "../holder/backoff.ts";
+import { call, type ClientDeps, pathOf, type Reply } from "../holder/client.ts";
+import { slept } from "../holder/wait.ts";
+import type { RuntimeDeps } from "../runtime/deps.ts";
+
+const parsePod = (body: unknown): PodLifecycle | undefined => {
+  const { state, running } = (body ?? {}) as Partial<PodLifecycle>;
+  return state !== undefined && podStates.includes(state) && Array.isArray(running) ? (body as PodLifecycle) : undefined;
+};
+
+export interface PodWatchDeps extends RuntimeDeps {
+  readPod: (resource: string, signal: AbortSignal) => Promise<Reply<PodLifecycle>>;
+  stopsOnLoss: boolean;
+}
+
+export const makePodReader =
+  (deps: ClientDeps): PodWatchDeps["readPod"] =>
+  (resource, signal) =>
+    call(deps, pathOf("resources", resource, "/pod"), parsePod, { timeoutMs: answerMs, signal });
+
+/** The first interval also lets the kubelet report a container that started just before the loss. */
+const minPollIntervalMs = 2000;
+const maxPollIntervalMs = 15_000;
+
+interface WatchRequest {
+  resource: string;
+  reason: Interruption["reason"];
+  /** Whether the pod has a start gate. If so, every running container predates the loss. */
+  gated: boolean;
+  /** Called after each poll with whether the coordinator is too old to report pod states. */
+  onPoll: (unsupported: boolean) => void;
+}
+
+/** Resolves with the first decision other than `wait`, or with `never` once `signal` is aborted. */
+export const watchPod = async (
+  { readPod, stopsOnLoss, clock, log }: PodWatchDeps,
+  { resource, reason, gated, onPoll }: WatchRequest,
+  signal: AbortSignal,
+): Promise<"never" | "restart" | "resume"> => {
+  const since = clock.mono();
+  let initial: readonly string[] | undefined;
+  let elapsedMs = 0;
+  while (await slept(clock, Math.min(maxPollIntervalMs, Math.max(minPollIntervalMs, elapsedMs / 20)), signal)) {
+    const reply = await readPod(resource, signal);
+    if (signal.aborted) break;
+    elapsedMs = elapsed(since, clock.mono());
+    onPoll(reply.kind === "refused" && reply.problem.code === "unknown_path");
+    if (reply.kind !== "ok") {
+      const error = reply.kind === "silent" ? reply.message : reply.problem.detail;
+      log.warn({ resource, error }, "cannot read the pod's state; retrying");
+      continue;
+    }
+    const pod = reply.value;
+    const old = gated ? pod.running : (initial ??= pod.running);
+    const hasSurvivors = pod.running.some((container) => old.includes(container));
+    const decision = decideReacquire(pod, { reason, elapsedMs, hasSurvivors, stopsOnLoss });
+    if (decision !== "wait") return decision;
+  }
+  return "never";
+};

@@ -1,0 +1,156 @@
+/**
+ * Frees the leases of pods that cannot use them, based on `classifyPod`.
+ *
+ * - Finished: released, if the agent did not do so itself. A pod that vanished proves nothing; its lease expires.
+ * - Stuck: force-released after a bound. The kubelet may start the container at any moment, so the loss is unclean.
+ */
+import type { FencedResource } from "../../api/fenced-resource.ts";
+import { defaultYieldSeconds, injectLabel, podAnnotations, readYieldSeconds } from "../../api/injection.ts";
+import type { PodObject } from "../../api/k8s.ts";
+import { forced, leaseFormat, released, renewal, validCredit } from "../../core/lease.ts";
+import { classifyPod, describePod, type PodLifecycle } from "../../core/pod.ts";
+import { mustYield } from "../../core/pod-lease.ts";
+import { agentContainer, splitNames } from "../../core/pod-roles.ts";
+import { elapsed, type MonoTime } from "../../core/time.ts";
+import type { Token } from "../../core/token.ts";
+import { podKind } from "../../kube/kinds.ts";
+import { type FencedLease, heldSeconds, keyOf, type Leases, type ResourceName } from "../../kube/leases.ts";
+import { makeReflector } from "../../kube/reflector.ts";
+import { watchIn } from "../../kube/scoped.ts";
+import type { Transport } from "../../kube/types.ts";
+import { makeQueue, type Reconciled } from "../../kube/work-queue.ts";
+import type { RuntimeDeps } from "../../runtime/deps.ts";
+import type { Metrics } from "../../runtime/metrics.ts";
+
+export interface HolderPodsDeps extends RuntimeDeps {
+  transport: Transport;
+  /** Undefined: all namespaces. */
+  namespaces: readonly string[] | undefined;
+  leases: Leases;
+  cache: { get(resource: ResourceName): { lease: FencedLease } | undefined };
+  resources: { get(resource: ResourceName): FencedResource | undefined };
+  /** Called with the namespace on every change of an opted-in pod. */
+  onPod: (namespace: string) => void;
+  metrics: Metrics;
+}
+
+const concurrency = 2;
+/** Polling reads only caches. */
+const pollIntervalMs = 1000;
+/** A running agent gets this long to flush checkpoints and release. Beside a classic mesh proxy it is never stopped. */
+const agentGraceMs = 10_000;
+/** A pod has recovered once it has not been Stuck for this long: a crash-looping container runs briefly. */
+const recoveryMs = 20_000;
+
+interface PodTimers {
+  finishedAt?: MonoTime;
+  lastStuckAt?: MonoTime;
+  /** By resource name: when the pod was first seen Stuck under its current token. */
+  stuck: Map<string, { token: Token; since: MonoTime }>;
+}
+
+const listResources = ({ metadata: { namespace = "", annotations } }: PodObject): ResourceName[] =>
+  [...new Set(splitNames(annotations?.[podAnnotations.resources]))].map((name) => ({ namespace, name }));
+
+/** The token under which `pod` holds `lease`, if it does. */
+const findToken = (pod: PodObject, lease: FencedLease | undefined): Token | undefined => {
+  const holder = lease?.view.holder;
+  if (lease === undefined || !holder?.startsWith(`pod:${pod.metadata.uid}/`)) return undefined;
+  const token = validCredit(lease.view)?.token;
+  if (token === undefined || lease.view.format > leaseFormat) return undefined;
+  return renewal(lease.view, holder, token).kind === "renew" ? token : undefined;
+};
+
+/**
+ * Releases the pod's lease, or with `force` force-releases that one token.
+ * @throws if the write was not applied; the queue retries with a fresh read.
+ */
+const vacate = async (
+  { leases, clock, log, metrics }: HolderPodsDeps,
+  pod: PodObject,
+  resource: ResourceName,
+  signal: AbortSignal,
+  force?: { token: Token; reason: string },
+): Promise<void> => {
+  const lease = await leases.get(resource, signal);
+  const token = findToken(pod, lease);
+  if (lease === undefined || token === undefined || token !== (force?.token ?? token)) return;
+  const now = clock.wall();
+  const change = force ? forced(lease.view, force.reason, now) : released(lease.view, now);
+  const { outcome } = await leases.write(resource, lease, change, signal);
+  if (outcome !== "ok") throw new Error(`cannot release the Lease of ${keyOf(resource)}: ${outcome}`);
+  metrics.holdDuration.observe(heldSeconds(lease, now));
+  const fields = { resource: keyOf(resource), holder: lease.view.holder, token };
+  if (force) log.warn({ ...fields, reason: force.reason }, "force-released the lease of a stuck pod");
+  else log.info(fields, "released the lease of a finished pod");
+};
+
+/** Watches opted-in pods until `signal` is aborted. Only the leader runs it. */
+export const watchHolderPods = async (deps: HolderPodsDeps, signal: AbortSignal): Promise<void> => {
+  const { transport, namespaces, cache, resources, clock, random, log } = deps;
+  const timersByUid = new Map<string, PodTimers>();
+
+  /** Resolves with whether nothing is left to do, as does `yieldStuck`. */
+  const releaseFinished = async (pod: PodObject, timers: PodTimers): Promise<boolean> => {
+    timers.finishedAt ??= clock.mono();
+    const agent = pod.status?.initContainerStatuses?.find(({ name }) => name === agentContainer);
+    if (agent?.state?.running && elapsed(timers.finishedAt, clock.mono()) < agentGraceMs) return false;
+    for (const resource of listResources(pod)) await vacate(deps, pod, resource, signal);
+    return true;
+  };
+
+  const yieldStuck = async (pod: PodObject, lifecycle: PodLifecycle, timers: PodTimers): Promise<boolean> => {
+    const now = clock.mono();
+    if (lifecycle.state !== "Stuck")
+      return timers.lastStuckAt === undefined || elapsed(timers.lastStuckAt, now) >= recoveryMs;
+    timers.lastStuckAt = now;
+    const { name, annotations } = pod.metadata;
+    const seconds = readYieldSeconds(annotations?.[podAnnotations.yieldAfter] ?? "") ?? defaultYieldSeconds;
+    for (const resource of listResources(pod)) {
+      const token = findToken(pod, cache.get(resource)?.lease);
+      if (token === undefined) continue;
+      const known = timers.stuck.get(resource.name);
+      const since = known?.token === token ? known.since : now;
+      timers.stuck.set(resource.name, { token, since });
+      const waiters = resources.get(resource)?.status?.waiters ?? 0;
+      if (!mustYield(lifecycle, { stuckMs: elapsed(since, now), maxStuckMs: seconds * 1000, waiters })) continue;
+      const reason = `the controller: pod ${name} was ${describePod(lifecycle)} for ${seconds} s`;
+      await vacate(deps, pod, resource, signal, { token, reason });
+    }
+    return false;
+  };
+
+  const reconcile = async (key: string): Promise<Reconciled> => {
+    const [namespace = "", name = ""] = key.split("/");
+    const pod = pods.get({ namespace, name });
+    if (pod === undefined) return {};
+    const { uid } = pod.metadata;
+    const timers: PodTimers = timersByUid.get(uid) ?? { stuck: new Map() };
+    timersByUid.set(uid, timers);
+    const lifecycle = classifyPod(pod);
+    const done = await (lifecycle.state === "Finished" ? releaseFinished(pod, timers) : yieldStuck(pod, lifecycle, timers));
+    if (!done) return { requeueAfterMs: pollIntervalMs };
+    timersByUid.delete(uid);
+    return {};
+  };
+  const queue = makeQueue({ name: "pods", reconcile, concurrency, clock, random, log });
+  const pods = watchIn(namespaces, (namespace) =>
+    makeReflector<PodObject>({
+      transport,
+      clock,
+      random,
+      log,
+      namespace,
+      kind: podKind,
+      labelSelector: `${injectLabel}=true`,
+      onChange({ type, object }) {
+        const { namespace = "", name, uid } = object.metadata;
+        if (type === "deleted") return void timersByUid.delete(uid);
+        deps.onPod(namespace);
+        queue.add(keyOf({ namespace, name }));
+      },
+    }),
+  );
+  await pods.start(signal);
+  await queue.drain(signal);
+};
