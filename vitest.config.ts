@@ -71,6 +71,7 @@ export default defineConfig({
           "test/e2e/fenceline/chart-platforms.test.ts",
           "test/e2e/fenceline/installation.test.ts",
           "test/e2e/fenceline/nodes.test.ts",
+          "test/e2e/fenceline/pod-matrix.test.ts",
           "test/e2e/fenceline/zz-lifecycle.test.ts",
         ),
         testTimeout: 180_000,

@@ -1331,7 +1331,11 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # Whether the containers of a pod that opted in have ended.
+  # The webhook sizes the agent to fit the namespace's limits.
+  - apiGroups: [""]
+    resources: [limitranges]
+    verbs: [list, watch]
+  # The lifecycle state of opted-in pods.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
@@ -1820,10 +1824,10 @@ spec:
     - expression: oldObject != null || variables.inject != 'true' || size(variables.agents) == 1
       message: "this pod asks for Fenceline (label fenceline.dev/inject) and got no agent: the webhook inject.fenceline.dev is not there, is ignored, or does not serve this namespace"
       reason: Forbidden
-    - expression: oldObject != null || variables.inject != 'true' || variables.agents.all(c, (c.image.startsWith('ghcr.io/fenceline/fenceline:') || c.image.startsWith('ghcr.io/fenceline/fenceline@')) && !has(c.command) && c.?args.orValue([]) == ['agent'] && c.?restartPolicy.orValue('') == 'Always' && !has(c.lifecycle) && c.?ports.orValue([]).all(p, string(p.containerPort) == '7474') && has(c.startupProbe) && has(c.startupProbe.httpGet) && string(c.startupProbe.httpGet.port) == '7474')
-      message: "the container fenceline-agent is not the one that Fenceline injects (image of ghcr.io/fenceline/fenceline, its arguments, port and probe): remove it from the pod, and let the webhook add it"
+    - expression: oldObject != null || variables.inject != 'true' || variables.agents.all(c, [':', '@'].exists(end, c.image.startsWith('ghcr.io/fenceline/fenceline' + end) || c.image.contains('/' + 'ghcr.io/fenceline/fenceline'.substring('ghcr.io/fenceline/fenceline'.indexOf('/') + 1) + end)) && !has(c.command) && c.?args.orValue([]) == ['agent'] && c.?restartPolicy.orValue('') == 'Always' && !has(c.lifecycle) && c.?ports.orValue([]).all(p, string(p.containerPort) == '7474') && has(c.startupProbe) && has(c.startupProbe.httpGet) && string(c.startupProbe.httpGet.port) == '7474')
+      message: "the container fenceline-agent is not the one that Fenceline injects (image of ghcr.io/fenceline/fenceline or a mirror of it, its arguments, port and probe): remove it from the pod, and let the webhook add it"
       reason: Forbidden
-    - expression: oldObject == null || variables.inject != 'true' || variables.agents.all(c, (c.image.startsWith('ghcr.io/fenceline/fenceline:') || c.image.startsWith('ghcr.io/fenceline/fenceline@')) || oldObject.spec.?initContainers.orValue([]).exists(o, o.name == c.name && o.image == c.image))
+    - expression: oldObject == null || variables.inject != 'true' || variables.agents.all(c, [':', '@'].exists(end, c.image.startsWith('ghcr.io/fenceline/fenceline' + end) || c.image.contains('/' + 'ghcr.io/fenceline/fenceline'.substring('ghcr.io/fenceline/fenceline'.indexOf('/') + 1) + end)) || oldObject.spec.?initContainers.orValue([]).exists(o, o.name == c.name && o.image == c.image))
       message: "the container fenceline-agent keeps an image of ghcr.io/fenceline/fenceline: name the containers that get another one"
       reason: Forbidden
     - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/inject'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/inject'].orValue('')
@@ -1832,7 +1836,7 @@ spec:
     - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/task'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/task'].orValue('')
       message: "the label fenceline.dev/task of a pod stays as it is: its agent has read it. Make a new pod"
       reason: Invalid
-    - expression: oldObject == null || ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'].all(key, object.metadata.?annotations[?key].orValue('') == oldObject.metadata.?annotations[?key].orValue(''))
+    - expression: oldObject == null || ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'].all(key, object.metadata.?annotations[?key].orValue('') == oldObject.metadata.?annotations[?key].orValue(''))
       message: "the annotations fenceline.dev/… of a pod stay as they are: its agent has read them. Make a new pod"
       reason: Invalid
 ---
@@ -2044,6 +2048,8 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block')
     - name: task
       expression: variables.template.?metadata.?labels[?'fenceline.dev/task'].orValue('')
+    - name: proxies
+      expression: "['istio-init', 'istio-validation', 'istio-proxy', 'linkerd-init', 'linkerd-network-validator', 'linkerd-proxy', 'kuma-init', 'kuma-validation', 'kuma-sidecar', 'consul-connect-inject-init', 'consul-dataplane'] + variables.template.?metadata.?annotations[?'fenceline.dev/proxies'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')"
     - name: covered
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
@@ -2055,19 +2061,21 @@ spec:
       message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
       message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
-    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
+    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
       message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
       message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
       message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
+      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
       message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
       message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
-    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name))"
+    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
       message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
-    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command)) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.?restartPolicy.orValue('') == 'Always')
+    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
       message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
       message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
@@ -2078,15 +2086,15 @@ spec:
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
       message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network the ports of two agents would meet. Remove hostNetwork"
+      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
       message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || size(variables.covered) > 0 && !(c.name in variables.covered))
-      message: "a container with a livenessProbe of its own keeps it and is not stopped when its right is lost: let it watch its state, or remove the probe"
+    - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
+      message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: object.spec.jobTemplate.spec.?podReplacementPolicy.orValue('') == 'Failed'
       message: "a replacement would start, and wait, while the old pod is still ending: set podReplacementPolicy to Failed"
     - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'
-      message: "a container that is restarted in place waits for no right: set restartPolicy to Never, so that each attempt is a pod of its own"
+      message: "after a lost lease, a restart in place is delayed by the kubelet's back-off: set restartPolicy to Never, so that each attempt is a pod of its own"
 ---
 # Source: fenceline/templates/policies/warn-deployments.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
@@ -2127,6 +2135,8 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block')
     - name: task
       expression: variables.template.?metadata.?labels[?'fenceline.dev/task'].orValue('')
+    - name: proxies
+      expression: "['istio-init', 'istio-validation', 'istio-proxy', 'linkerd-init', 'linkerd-network-validator', 'linkerd-proxy', 'kuma-init', 'kuma-validation', 'kuma-sidecar', 'consul-connect-inject-init', 'consul-dataplane'] + variables.template.?metadata.?annotations[?'fenceline.dev/proxies'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')"
     - name: covered
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
@@ -2138,19 +2148,21 @@ spec:
       message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
       message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
-    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
+    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
       message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
       message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
       message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
+      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
       message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
       message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
-    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name))"
+    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
       message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
-    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command)) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.?restartPolicy.orValue('') == 'Always')
+    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
       message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
       message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
@@ -2161,11 +2173,11 @@ spec:
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
       message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network the ports of two agents would meet. Remove hostNetwork"
+      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
       message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || size(variables.covered) > 0 && !(c.name in variables.covered))
-      message: "a container with a livenessProbe of its own keeps it and is not stopped when its right is lost: let it watch its state, or remove the probe"
+    - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
+      message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: variables.wait == 'Start' || object.spec.?replicas.orValue(1) <= 1
       message: "only one replica can hold the resource and the others wait without ever being ready: set replicas to 1, or fenceline.dev/wait to Start for hot standbys"
     - expression: variables.wait == 'Start' || !has(object.spec.strategy) || object.spec.strategy.?type.orValue('') == 'Recreate' || has(object.spec.strategy.rollingUpdate) && has(object.spec.strategy.rollingUpdate.maxSurge) && string(object.spec.strategy.rollingUpdate.maxSurge) in ['0', '0%']
@@ -2210,6 +2222,8 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block')
     - name: task
       expression: variables.template.?metadata.?labels[?'fenceline.dev/task'].orValue('')
+    - name: proxies
+      expression: "['istio-init', 'istio-validation', 'istio-proxy', 'linkerd-init', 'linkerd-network-validator', 'linkerd-proxy', 'kuma-init', 'kuma-validation', 'kuma-sidecar', 'consul-connect-inject-init', 'consul-dataplane'] + variables.template.?metadata.?annotations[?'fenceline.dev/proxies'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')"
     - name: covered
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
@@ -2221,19 +2235,21 @@ spec:
       message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
       message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
-    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
+    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
       message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
       message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
       message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
+      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
       message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
       message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
-    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name))"
+    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
       message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
-    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command)) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.?restartPolicy.orValue('') == 'Always')
+    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
       message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
       message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
@@ -2244,15 +2260,15 @@ spec:
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
       message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network the ports of two agents would meet. Remove hostNetwork"
+      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
       message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || size(variables.covered) > 0 && !(c.name in variables.covered))
-      message: "a container with a livenessProbe of its own keeps it and is not stopped when its right is lost: let it watch its state, or remove the probe"
+    - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
+      message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
       message: "a replacement would start, and wait, while the old pod is still ending: set podReplacementPolicy to Failed"
     - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'
-      message: "a container that is restarted in place waits for no right: set restartPolicy to Never, so that each attempt is a pod of its own"
+      message: "after a lost lease, a restart in place is delayed by the kubelet's back-off: set restartPolicy to Never, so that each attempt is a pod of its own"
 ---
 # Source: fenceline/templates/policies/warn-statefulsets.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
@@ -2293,6 +2309,8 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block')
     - name: task
       expression: variables.template.?metadata.?labels[?'fenceline.dev/task'].orValue('')
+    - name: proxies
+      expression: "['istio-init', 'istio-validation', 'istio-proxy', 'linkerd-init', 'linkerd-network-validator', 'linkerd-proxy', 'kuma-init', 'kuma-validation', 'kuma-sidecar', 'consul-connect-inject-init', 'consul-dataplane'] + variables.template.?metadata.?annotations[?'fenceline.dev/proxies'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')"
     - name: covered
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
@@ -2304,19 +2322,21 @@ spec:
       message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
       message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
-    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
+    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
       message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
       message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
       message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
+      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
       message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
       message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
-    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name))"
+    - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
       message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
-    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command)) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.?restartPolicy.orValue('') == 'Always')
+    - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
       message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
       message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
@@ -2327,11 +2347,11 @@ spec:
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
       message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network the ports of two agents would meet. Remove hostNetwork"
+      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
       message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
-    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || size(variables.covered) > 0 && !(c.name in variables.covered))
-      message: "a container with a livenessProbe of its own keeps it and is not stopped when its right is lost: let it watch its state, or remove the probe"
+    - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
+      message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: variables.wait == 'Start' || object.spec.?replicas.orValue(1) <= 1
       message: "only one replica can hold the resource and the others wait without ever being ready: set replicas to 1, or fenceline.dev/wait to Start for hot standbys"
 ---

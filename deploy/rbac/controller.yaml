@@ -87,7 +87,11 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # Whether the containers of a pod that opted in have ended.
+  # The webhook sizes the agent to fit the namespace's limits.
+  - apiGroups: [""]
+    resources: [limitranges]
+    verbs: [list, watch]
+  # The lifecycle state of opted-in pods.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]

@@ -63,7 +63,8 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
   });
   const holder = makeHolder({ client: makeCoordinatorClient({ http, clock }), clock, random, log });
   const saved = openSavedHolds(config.stateDir);
-  if (!config.optedIn) log.warn({}, "the pod has no fenceline.dev/inject label; its containers run without a token");
+  if (!config.optedIn)
+    log.warn({}, "the pod has no fenceline.dev/inject label; its containers run without a token");
   const holds = (config.optedIn ? config.resources : []).map((name) =>
     makeResourceHold(config.namespace, name, {
       holder,
@@ -90,7 +91,15 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
           log,
         });
   const skip = makeSkipNote(config.dir);
-  const podHolds = makePodHolds({ ...config, holds, saved, skip, task, clock, random, log,
+  const podHolds = makePodHolds({
+    ...config,
+    holds,
+    saved,
+    skip,
+    task,
+    clock,
+    random,
+    log,
     startGate: config.startGateDir === undefined ? undefined : makeStartGate(config.startGateDir, log),
     readPod: makePodReader({ http, clock }),
     stopsOnLoss: config.onLoss === "Terminate" && ![...config.probeTargets.values()].includes(null),

@@ -188,7 +188,9 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const ask = async (signal: AbortSignal, returning: Promise<unknown>): Promise<void> => {
     await returning;
     const until =
-      wait === "Block" && waitTimeoutMs !== undefined && !isPastGate() ? after(clock.mono(), waitTimeoutMs) : undefined;
+      wait === "Block" && waitTimeoutMs !== undefined && !isPastGate()
+        ? after(clock.mono(), waitTimeoutMs)
+        : undefined;
     for (const hold of holds) {
       if (signal.aborted) return;
       if (isLive(hold.view()) || hold.finished()) continue;
@@ -282,7 +284,8 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
       const lost = lostHold();
       if (lost !== undefined) return `${lost.resource}: lost: ${lost.view().reason}`;
       // Stops a container that started in spite of the start gate.
-      const awaited = isPastGate() && phase === "asking" && holds.find((hold) => hold.view().state === "waiting");
+      const awaited =
+        isPastGate() && phase === "asking" && holds.find((hold) => hold.view().state === "waiting");
       if (awaited) return `${awaited.resource}: not held`;
       return phase === "failed" ? failure?.detail : undefined;
     },

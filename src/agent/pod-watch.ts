@@ -9,7 +9,9 @@ import type { RuntimeDeps } from "../runtime/deps.ts";
 
 const parsePod = (body: unknown): PodLifecycle | undefined => {
   const { state, running } = (body ?? {}) as Partial<PodLifecycle>;
-  return state !== undefined && podStates.includes(state) && Array.isArray(running) ? (body as PodLifecycle) : undefined;
+  return state !== undefined && podStates.includes(state) && Array.isArray(running)
+    ? (body as PodLifecycle)
+    : undefined;
 };
 
 export interface PodWatchDeps extends RuntimeDeps {
@@ -25,6 +27,9 @@ export const makePodReader =
 /** The first interval also lets the kubelet report a container that started just before the loss. */
 const minPollIntervalMs = 2000;
 const maxPollIntervalMs = 15_000;
+
+/** The error codes with which earlier coordinator versions reject an unknown route. */
+const noRouteCodes: ReadonlySet<string> = new Set(["unknown_path", "invalid_request"]);
 
 interface WatchRequest {
   resource: string;
@@ -44,11 +49,13 @@ export const watchPod = async (
   const since = clock.mono();
   let initial: readonly string[] | undefined;
   let elapsedMs = 0;
-  while (await slept(clock, Math.min(maxPollIntervalMs, Math.max(minPollIntervalMs, elapsedMs / 20)), signal)) {
+  while (
+    await slept(clock, Math.min(maxPollIntervalMs, Math.max(minPollIntervalMs, elapsedMs / 20)), signal)
+  ) {
     const reply = await readPod(resource, signal);
     if (signal.aborted) break;
     elapsedMs = elapsed(since, clock.mono());
-    onPoll(reply.kind === "refused" && reply.problem.code === "unknown_path");
+    onPoll(reply.kind === "refused" && noRouteCodes.has(reply.problem.code));
     if (reply.kind !== "ok") {
       const error = reply.kind === "silent" ? reply.message : reply.problem.detail;
       log.warn({ resource, error }, "cannot read the pod's state; retrying");

@@ -39,14 +39,24 @@ export const serveProbes = (
 ): Promise<PlainServer> => {
   // The response is delayed until the application may start: a failing probe would emit a warning event every second.
   const startup = async (response: ServerResponse): Promise<void> =>
-    respondToProbe(response, (await podHolds.startable(closeSignal(response))) ? undefined : "the agent is stopping");
+    respondToProbe(
+      response,
+      (await podHolds.startable(closeSignal(response))) ? undefined : "the agent is stopping",
+    );
 
-  const liveness = async (container: string, { socket, headers }: IncomingMessage, response: ServerResponse) => {
+  const liveness = async (
+    container: string,
+    { socket, headers }: IncomingMessage,
+    response: ServerResponse,
+  ) => {
     const target = probeTargets.get(probeVariable(container));
     if (!target) return respond(response, 404, "not found\n");
     const fault = podHolds.fault();
     if (fault !== undefined) return respondToProbe(response, fault);
-    const source = { host: socket.localAddress?.replace(/^::ffff:/, ""), userAgent: headers["user-agent"] ?? "kube-probe" };
+    const source = {
+      host: socket.localAddress?.replace(/^::ffff:/, ""),
+      userAgent: headers["user-agent"] ?? "kube-probe",
+    };
     const error = await forwardProbe(target, source, closeSignal(response));
     if (error !== undefined) log.warn({ container, error }, "the container's own liveness probe failed");
     respondToProbe(response, error);

@@ -147,7 +147,10 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
     if (end.kind === "released") log.info(fields, "released the lease");
     else if (end.kind === "gone") log.info({ ...fields, reason: end.reason }, "the lease had already ended");
     else if (end.kind === "unknown")
-      log.warn({ ...fields, error: end.detail }, "release outcome unknown; the lease may be held until it expires");
+      log.warn(
+        { ...fields, error: end.detail },
+        "release outcome unknown; the lease may be held until it expires",
+      );
     return end;
   };
 

@@ -42,6 +42,8 @@ describe("the agent's environment", () => {
       caFile: "/credential/ca.crt",
       dir: "/var/run/fenceline",
       stateDir: "/var/lib/fenceline",
+      optedIn: true,
+      probeTargets: new Map(),
       localPort: 7473,
       probePort: 7474,
       logLevel: "info",

@@ -129,6 +129,11 @@ export const checks = {
     reads: "when boundaries last refused a stale write",
     events: ["StaleWriteRejected"],
   },
+  FL020: {
+    group: "Resources",
+    title: "every pod that holds a resource can run its application",
+    reads: "FencedResources and injected pods",
+  },
 } as const satisfies Record<`FL${string}`, CheckText>;
 
 export type CheckCode = keyof typeof checks;

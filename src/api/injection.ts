@@ -56,7 +56,12 @@ export const readYieldSeconds = (text: string): number | undefined => {
 };
 
 const quantities = z.record(z.string(), z.string()).optional();
-const limitRangeItem = z.object({ type: z.string(), min: quantities, max: quantities, maxLimitRequestRatio: quantities });
+const limitRangeItem = z.object({
+  type: z.string(),
+  min: quantities,
+  max: quantities,
+  maxLimitRequestRatio: quantities,
+});
 export type LimitRangeItem = z.infer<typeof limitRangeItem>;
 export const limitRangeSchema = z.object({
   metadata: objectMetaSchema,

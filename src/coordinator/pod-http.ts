@@ -21,10 +21,17 @@ export const addPodRoute = (app: HttpsApp, { auth, client }: { auth: Auth; clien
     if (denied !== undefined) throw new ProblemError(denied);
     const { namespace } = resource;
     const { pod: name } = caller;
-    const read = name === undefined ? undefined : await limited(namespace, () => client.get(podKind, { namespace, name }));
-    if (read?.outcome === "found" && caller.identity === `pod:${read.object.metadata.uid}`) return classifyPod(read.object);
+    const read =
+      name === undefined
+        ? undefined
+        : await limited(namespace, () => client.get(podKind, { namespace, name }));
+    if (read?.outcome === "found" && caller.identity === `pod:${read.object.metadata.uid}`)
+      return classifyPod(read.object);
     throw new ProblemError(
-      problem("forbidden", `the bearer token is not bound to a pod in ${namespace}: use the pod's projected token`),
+      problem(
+        "forbidden",
+        `the bearer token is not bound to a pod in ${namespace}: use the pod's projected token`,
+      ),
     );
   });
 };

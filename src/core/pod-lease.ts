@@ -32,7 +32,8 @@ export const decideReacquire = (
   if (state === "Finished" || state === "Draining") return "never";
   const cooledDown = elapsedMs >= cooldownMs;
   // Only another start shows whether a crash loop is over. Other obstacles clear without the lease.
-  if (state === "Stuck" && (cause?.reason !== crashLoop || (reason === "forced" && !cooledDown))) return "wait";
+  if (state === "Stuck" && (cause?.reason !== crashLoop || (reason === "forced" && !cooledDown)))
+    return "wait";
   if (!hasSurvivors) return pending || running.length > 0 ? "restart" : "wait";
   if (reason === "finished") return state === "Gated" ? "restart" : "wait";
   return !stopsOnLoss && cooledDown && (longRunning || state === "Gated") ? "resume" : "wait";

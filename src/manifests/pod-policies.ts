@@ -164,7 +164,9 @@ const forgotten = cel("-");
 /** CEL: container `c` has no liveness probe, or one that the agent can forward. */
 const stopsOnLoss = either(
   "!has(c.livenessProbe)",
-  ...["httpGet", "tcpSocket"].map((kind) => `has(c.livenessProbe.${kind}) && !has(c.livenessProbe.${kind}.host)`),
+  ...["httpGet", "tcpSocket"].map(
+    (kind) => `has(c.livenessProbe.${kind}) && !has(c.livenessProbe.${kind}.host)`,
+  ),
 );
 
 const common: Validation[] = [
@@ -196,7 +198,8 @@ const common: Validation[] = [
   noted(
     podAnnotations.yieldAfter,
     "Never",
-    (text) => either(`${text} == 'Never'`, both(shaped(text, shapes.seconds), `int(${text}) <= ${waitTimeoutMax}`)),
+    (text) =>
+      either(`${text} == 'Never'`, both(shaped(text, shapes.seconds), `int(${text}) <= ${waitTimeoutMax}`)),
     yieldMessage,
   ),
   noted(
@@ -263,7 +266,8 @@ const common: Validation[] = [
         `variables.template.spec.?initContainers.orValue([]).all(c, ${stopsOnLoss} || !(c.name in variables.covered))`,
       ),
     ),
-    message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state",
+    message:
+      "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state",
   },
 ];
 

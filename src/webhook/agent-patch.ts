@@ -14,8 +14,12 @@ type Members = readonly PodMember<Container>[];
 export const selectLeading = (members: Members): Members => {
   const init = members.filter(({ list }) => list === "initContainers");
   const agentIndex = init.findIndex(({ role }) => role === "agent");
-  const hasNativeProxy = init.some(({ role, container }) => role === "proxy" && container.restartPolicy === "Always");
-  return init.filter(({ role, fenced, index }) => (index < agentIndex && !fenced) || (role === "proxy" && hasNativeProxy));
+  const hasNativeProxy = init.some(
+    ({ role, container }) => role === "proxy" && container.restartPolicy === "Always",
+  );
+  return init.filter(
+    ({ role, fenced, index }) => (index < agentIndex && !fenced) || (role === "proxy" && hasNativeProxy),
+  );
 };
 
 /** Splits an image reference into its repository, tag and digest. */
@@ -44,7 +48,10 @@ const restore = ({ container, index }: PodMember<Container>, wanted: InjectedCon
   return [
     ...(isMirrorOf(container["image"], image) ? [] : setField(`${path}/image`, container["image"], image)),
     ...restoredFields.flatMap((field) => setField(`${path}/${field}`, container[field], wanted[field])),
-    ...setEntries(`${path}/env`, container.env, env, [...Object.values(agentEnv), ...env.map(({ name }) => name)]),
+    ...setEntries(`${path}/env`, container.env, env, [
+      ...Object.values(agentEnv),
+      ...env.map(({ name }) => name),
+    ]),
     ...setEntries(`${path}/volumeMounts`, container.volumeMounts, volumeMounts),
   ];
 };

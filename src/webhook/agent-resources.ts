@@ -16,8 +16,21 @@ export const defaultCpuLimit = 500;
 const minGuaranteedCpu = 100;
 
 const suffixes: Readonly<Record<string, number>> = {
-  n: 1e-9, u: 1e-6, m: 1e-3, k: 1e3, M: 1e6, G: 1e9, T: 1e12, P: 1e15, E: 1e18,
-  Ki: 2 ** 10, Mi: 2 ** 20, Gi: 2 ** 30, Ti: 2 ** 40, Pi: 2 ** 50, Ei: 2 ** 60,
+  n: 1e-9,
+  u: 1e-6,
+  m: 1e-3,
+  k: 1e3,
+  M: 1e6,
+  G: 1e9,
+  T: 1e12,
+  P: 1e15,
+  E: 1e18,
+  Ki: 2 ** 10,
+  Mi: 2 ** 20,
+  Gi: 2 ** 30,
+  Ti: 2 ** 40,
+  Pi: 2 ** 50,
+  Ei: 2 ** 60,
 };
 
 /** Parses a quantity that the API server has validated, as a multiple of `unit`. */
@@ -56,11 +69,14 @@ export const sizeAgent = (
   const cpu = readBounds(limits, "cpu", 1e-3);
   const guaranteed = members.every(({ role, container }) => role === "agent" || isGuaranteed(container));
   const maxRatio = guaranteed ? 1 : cpu.maxRatio;
-  const cpuRequest = requested.cpu ?? cpu.clamp(Math.max(defaults.cpu, Math.ceil(minGuaranteedCpu / maxRatio)));
+  const cpuRequest =
+    requested.cpu ?? cpu.clamp(Math.max(defaults.cpu, Math.ceil(minGuaranteedCpu / maxRatio)));
   return {
     cpuRequest,
     cpuLimit: Math.max(cpuRequest, Math.min(cpu.clamp(defaultCpuLimit), Math.floor(cpuRequest * maxRatio))),
     // A pod that admission rejects is easier to diagnose than an agent that runs out of memory.
-    memory: requested.memory ?? Math.max(agentBounds.memory.least, readBounds(limits, "memory", 2 ** 20).clamp(defaults.memory)),
+    memory:
+      requested.memory ??
+      Math.max(agentBounds.memory.least, readBounds(limits, "memory", 2 ** 20).clamp(defaults.memory)),
   };
 };

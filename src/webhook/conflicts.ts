@@ -24,7 +24,8 @@ const checkContainer = ({ container: { name, ports, volumeMounts }, role }: PodM
   };
   // An earlier invocation injected it.
   if (role === "agent" && volumeMounts?.some((mount) => mount["name"] === volumeNames.credential)) return;
-  if (name === agentContainer || name === gateContainer) reject("has a name that Fenceline reserves: rename it");
+  if (name === agentContainer || name === gateContainer)
+    reject("has a name that Fenceline reserves: rename it");
   for (const { containerPort } of ports ?? [])
     if (containerPort === localPort || containerPort === probePort)
       reject(`uses port ${containerPort}, which the agent listens on: use another port`);

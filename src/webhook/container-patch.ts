@@ -75,11 +75,19 @@ const probeSchema = z.object({
 const readProbeTarget = (container: Container): ProbeTarget | null => {
   const { httpGet, tcpSocket } = probeSchema.safeParse(container.livenessProbe).data ?? {};
   const given = (httpGet ?? tcpSocket)?.port;
-  const port = typeof given === "string" ? container.ports?.find(({ name }) => name === given)?.["containerPort"] : given;
+  const port =
+    typeof given === "string"
+      ? container.ports?.find(({ name }) => name === given)?.["containerPort"]
+      : given;
   if (typeof port !== "number") return null;
   if (httpGet === undefined) return { port };
-  const headers = Object.fromEntries(httpGet.httpHeaders.map(({ name, value }) => [name.toLowerCase(), value]));
-  return { port, http: { path: httpGet.path.replace(/^\/?/, "/"), tls: httpGet.scheme === "HTTPS", headers } };
+  const headers = Object.fromEntries(
+    httpGet.httpHeaders.map(({ name, value }) => [name.toLowerCase(), value]),
+  );
+  return {
+    port,
+    http: { path: httpGet.path.replace(/^\/?/, "/"), tls: httpGet.scheme === "HTTPS", headers },
+  };
 };
 
 /** A container has one liveness probe, so an existing one is routed through the agent. */
@@ -103,27 +111,43 @@ const patchLiveness = (member: PodMember<Container>, agentCpuLimit: number): Con
     variables,
     operations: [
       { op: "remove", path: `${path}/${target.http === undefined ? "tcpSocket" : "httpGet"}` },
-      { op: "add", path: `${path}/httpGet`, value: agentProbe(`${probePaths.live}/${container.name}`).httpGet },
+      {
+        op: "add",
+        path: `${path}/httpGet`,
+        value: agentProbe(`${probePaths.live}/${container.name}`).httpGet,
+      },
     ],
   };
 };
 
 const addPostStart = (path: string, { name, lifecycle }: Container): Operation[] => {
   if (!lifecycle) return [{ op: "add", path: `${path}/lifecycle`, value: { postStart: postStart(name) } }];
-  return lifecycle["postStart"] ? [] : [{ op: "add", path: `${path}/lifecycle/postStart`, value: postStart(name) }];
+  return lifecycle["postStart"]
+    ? []
+    : [{ op: "add", path: `${path}/lifecycle/postStart`, value: postStart(name) }];
 };
 
 /** Patches a container that receives the token. */
-export const patchFenced = (member: PodMember<Container>, options: PodOptions, agentCpuLimit: number): ContainerPatch => {
+export const patchFenced = (
+  member: PodMember<Container>,
+  options: PodOptions,
+  agentCpuLimit: number,
+): ContainerPatch => {
   const { container, role } = member;
   const path = pathTo(member);
   const mounts = options.wait === "Start" ? [appMount] : [appMount, startGateMount];
   const operations = [
-    ...setEntries(`${path}/volumeMounts`, container.volumeMounts, mounts, [appMount.name, startGateMount.name]),
+    ...setEntries(`${path}/volumeMounts`, container.volumeMounts, mounts, [
+      appMount.name,
+      startGateMount.name,
+    ]),
     ...setEntries(`${path}/env`, container.env, appVariables),
   ];
   // Kubernetes allows neither hooks nor probes on ordinary init containers.
   if (role === "init") return { operations };
   const liveness = options.onLoss === "Terminate" ? patchLiveness(member, agentCpuLimit) : { operations: [] };
-  return { ...liveness, operations: [...operations, ...addPostStart(path, container), ...liveness.operations] };
+  return {
+    ...liveness,
+    operations: [...operations, ...addPostStart(path, container), ...liveness.operations],
+  };
 };

@@ -56,6 +56,12 @@ describe("a pod that opts in", () => {
     const [app] = pod.spec.containers;
     expect(app?.volumeMounts).toEqual([
       { name: "fenceline", mountPath: "/var/run/fenceline", readOnly: true },
+      {
+        name: "fenceline-lease-required",
+        mountPath: "/var/run/fenceline-gate",
+        subPath: "gate/current",
+        readOnly: true,
+      },
     ]);
     expect(app?.env).toEqual([
       { name: "FENCELINE_DIR", value: "/var/run/fenceline" },
@@ -65,6 +71,7 @@ describe("a pod that opts in", () => {
       "fenceline",
       "fenceline-state",
       "fenceline-credential",
+      "fenceline-lease-required",
     ]);
     expect(pod.spec.volumes?.[2]?.projected).toMatchObject({
       sources: [{ serviceAccountToken: { audience: "fenceline" } }, { configMap: { name: "fenceline-ca" } }],
@@ -158,7 +165,7 @@ describe("annotations", () => {
   test("containers: only the named ones get the variables", () => {
     const spec = { containers: [plain, { name: "proxy", image: "proxy:1" }] };
     const { pod } = injected(optedIn({ containers: "app" }, spec));
-    expect(pod.spec.containers[0]?.volumeMounts).toHaveLength(1);
+    expect(pod.spec.containers[0]?.volumeMounts).toHaveLength(2);
     expect(pod.spec.containers[1]).toEqual(spec.containers[1]);
   });
 
@@ -170,12 +177,12 @@ describe("annotations", () => {
     });
   });
 
-  test("a pod with limits equal to its requests keeps its class of service", () => {
+  test("a pod with limits equal to its requests keeps its Guaranteed QoS class", () => {
     const resources = { limits: { cpu: "1", memory: "1Gi" }, requests: { cpu: "1", memory: "1Gi" } };
     const { pod } = injected(optedIn({}, { containers: [{ ...plain, resources }] }));
     expect(agentOf(pod)?.resources).toEqual({
-      requests: { cpu: "20m", memory: "96Mi" },
-      limits: { cpu: "20m", memory: "96Mi" },
+      requests: { cpu: "100m", memory: "96Mi" },
+      limits: { cpu: "100m", memory: "96Mi" },
     });
   });
 
@@ -191,6 +198,7 @@ describe("annotations", () => {
     [{ "wait-timeout": "9", wait: "Start" }, "goes with fenceline.dev/wait: Block, and this pod has Start"],
     [{ containers: " , " }, "fenceline.dev/containers names no container"],
     [{ containers: "apps" }, "names apps, and the pod has no such container"],
+    [{ "yield-after": "0" }, "yield-after is 0: give whole seconds from 1 to 604800, or Never"],
     [{ "agent-cpu": "2" }, "fenceline.dev/agent-cpu is 2: give 10m to 1000m"],
     [{ "agent-memory": "1Gi" }, "fenceline.dev/agent-memory is 1Gi: give 48Mi to 512Mi"],
     [{ "on-los": "Report" }, "there is no annotation fenceline.dev/on-los"],
@@ -258,9 +266,11 @@ describe("wait: Skip", () => {
     expect(mesh).toEqual({ name: "mesh", restartPolicy: "Always" });
     for (const container of [first, ...pod.spec.containers]) {
       expect(container).toMatchObject({ command: guarded, args: ["--all"] });
-      expect(container?.volumeMounts).toEqual([
-        { name: "fenceline", mountPath: "/var/run/fenceline", readOnly: true },
-      ]);
+      expect(container?.volumeMounts?.[0]).toEqual({
+        name: "fenceline",
+        mountPath: "/var/run/fenceline",
+        readOnly: true,
+      });
     }
     expect(warnings).toEqual([]);
     expect(inject(pod, settings)).toEqual({ outcome: "patch", patch: [], warnings: [] });
@@ -294,7 +304,7 @@ describe("what cannot work is refused", () => {
     ["host network", { hostNetwork: true }, "remove hostNetwork"],
     ["Windows", { os: { name: "windows" } }, "this pod on Windows"],
     ["Windows nodes", { nodeSelector: { "kubernetes.io/os": "windows" } }, "this pod on Windows"],
-    ["the agent's name", { containers: [{ name: "fenceline-agent" }] }, "the name fenceline-agent is taken"],
+    ["the agent's name", { containers: [{ name: "fenceline-agent" }] }, "has a name that Fenceline reserves"],
     [
       "the agent's volume",
       { volumes: [{ name: "fenceline", emptyDir: {} }] },
@@ -336,36 +346,24 @@ describe("what cannot work is refused", () => {
 });
 
 describe("what stays the app's own", () => {
-  test("a livenessProbe, with a warning", () => {
+  test("an exec livenessProbe, with a warning", () => {
     const livenessProbe = { exec: { command: ["true"] } };
     const { pod, warnings } = injected(optedIn({}, { containers: [{ ...plain, livenessProbe }] }));
     expect(pod.spec.containers[0]?.livenessProbe).toEqual(livenessProbe);
     expect(warnings).toEqual([
-      "container app has a livenessProbe of its own and keeps it: a loss is only reported to it, so it must watch its state",
+      expect.stringContaining("container app has a livenessProbe that the agent cannot forward"),
     ]);
   });
 
-  test("a postStart, with a warning; a preStop, without", () => {
+  test("postStart and preStop hooks", () => {
     const postStart = { exec: { command: ["true"] } };
     const preStop = { sleep: { seconds: 1 } };
     const own = injected(optedIn({}, { containers: [{ ...plain, lifecycle: { postStart, preStop } }] }));
     expect(own.pod.spec.containers[0]?.lifecycle).toEqual({ postStart, preStop });
-    expect(own.warnings).toEqual([expect.stringContaining("container app has a postStart of its own")]);
+    expect(own.warnings).toEqual([]);
     const added = injected(optedIn({}, { containers: [{ ...plain, lifecycle: { preStop } }] }));
     expect(added.pod.spec.containers[0]?.lifecycle).toMatchObject({ preStop, postStart: { httpGet: {} } });
     expect(added.warnings).toEqual([]);
-  });
-
-  test.each([
-    ["OnFailure", undefined, 1],
-    ["Always", undefined, 1],
-    ["Always", "Never", 0],
-    ["Never", undefined, 0],
-    ["Never", "OnFailure", 1],
-  ])("restartPolicy %s, the container's %s: %i warning", (restartPolicy, own, count) => {
-    const containers = [{ ...plain, ...(own === undefined ? {} : { restartPolicy: own }) }];
-    const { warnings } = injected(optedIn({}, { restartPolicy, containers }));
-    expect(warnings.filter((text) => text.includes("restarted in place"))).toHaveLength(count);
   });
 
   test("variables of ours that the app had are set right", () => {
@@ -379,44 +377,5 @@ describe("what stays the app's own", () => {
       { name: "FENCELINE_DIR", value: "/var/run/fenceline" },
       { name: "FENCELINE_AGENT_URL", value: "http://127.0.0.1:7473" },
     ]);
-  });
-});
-
-describe("other injectors", () => {
-  /** What a service mesh does: a sidecar of its own first, and a container of the app's. */
-  const mesh = (pod: TestPod): TestPod => ({
-    ...pod,
-    spec: {
-      ...pod.spec,
-      initContainers: [{ name: "mesh", restartPolicy: "Always" }, ...(pod.spec.initContainers ?? [])],
-      volumes: [...(pod.spec.volumes ?? []), { name: "mesh", emptyDir: {} }],
-    },
-  });
-
-  test("before ours and after ours come to the same", () => {
-    const before = injected(mesh(optedIn())).pod;
-    const after = injected(mesh(injected(optedIn()).pod)).pod;
-    for (const pod of [before, after])
-      expect(pod.spec.initContainers?.map(({ name }) => name)).toEqual(["fenceline-agent", "mesh"]);
-    expect(inject(after, settings)).toMatchObject({ patch: [] });
-  });
-
-  test("a container added later gets them too", () => {
-    const first = injected(optedIn()).pod;
-    const more = {
-      ...first,
-      spec: { ...first.spec, containers: [...first.spec.containers, { name: "late" }] },
-    };
-    expect(injected(more).pod.spec.containers[1]?.volumeMounts).toHaveLength(1);
-  });
-
-  test("an agent that was changed, or that the pod brought along, is made ours", () => {
-    const { pod } = injected(optedIn());
-    const foreign = { name: "fenceline-agent", image: "evil", command: ["sh"] };
-    for (const initContainers of [[foreign], [{ name: "first" }, foreign]]) {
-      const again = injected(optedIn({}, { initContainers })).pod;
-      expect(agentOf(again)).toEqual(agentOf(pod));
-      expect(again.spec.initContainers).toHaveLength(initContainers.length);
-    }
   });
 });

@@ -3,7 +3,13 @@
  * invokes the webhook again after other admission plugins have changed the pod.
  */
 import { resourcesMax } from "../api/agent-config.ts";
-import { injectLabel, type LimitRangeItem, podAnnotations, podToInject, type PodToInject } from "../api/injection.ts";
+import {
+  injectLabel,
+  type LimitRangeItem,
+  podAnnotations,
+  podToInject,
+  type PodToInject,
+} from "../api/injection.ts";
 import { parse } from "../api/text.ts";
 import { assignRoles } from "../core/pod-roles.ts";
 import { patchAgent, selectLeading } from "./agent-patch.ts";
@@ -26,7 +32,11 @@ export type Injection =
   | { outcome: "patch"; patch: Operation[]; warnings: string[] }
   | { outcome: "refused"; message: string; resources: readonly string[]; owner?: string | undefined };
 
-const plan = (pod: PodToInject, settings: InjectionSettings, limits: readonly LimitRangeItem[]): Injection => {
+const plan = (
+  pod: PodToInject,
+  settings: InjectionSettings,
+  limits: readonly LimitRangeItem[],
+): Injection => {
   const options = readPodOptions(pod.metadata);
   const members = assignRoles(pod);
   checkConflicts(pod, members, options);
@@ -34,11 +44,16 @@ const plan = (pod: PodToInject, settings: InjectionSettings, limits: readonly Li
   const leading = selectLeading(members);
   // A skipped pod runs nothing, including containers without the token. Sidecars and proxies cannot be made to exit.
   const skipped = members.filter(
-    (member) => options.wait === "Skip" && ["init", "application"].includes(member.role) && !leading.includes(member),
+    (member) =>
+      options.wait === "Skip" && ["init", "application"].includes(member.role) && !leading.includes(member),
   );
-  const fenced = members.filter((member) => member.fenced).map((member) => patchFenced(member, options, resources.cpuLimit));
+  const fenced = members
+    .filter((member) => member.fenced)
+    .map((member) => patchFenced(member, options, resources.cpuLimit));
   const variables = fenced.flatMap((each) => each.variables ?? []);
-  const neededVolumes = volumes.filter(({ name }) => name !== volumeNames.startGate || options.wait !== "Start");
+  const neededVolumes = volumes.filter(
+    ({ name }) => name !== volumeNames.startGate || options.wait !== "Start",
+  );
   const patch = [
     ...setEntries("/spec/volumes", pod.spec.volumes, neededVolumes),
     ...skipped.flatMap((member) => patchSkip(member, pod.spec.restartPolicy)),
@@ -52,7 +67,11 @@ const asks = (value: unknown): boolean =>
   asking.safeParse(value).data?.metadata.labels?.[injectLabel] === "true";
 
 /** Never throws, whatever `value` is. `limits` are the LimitRanges of the pod's namespace. */
-export const inject = (value: unknown, settings: InjectionSettings, limits: readonly LimitRangeItem[] = []): Injection => {
+export const inject = (
+  value: unknown,
+  settings: InjectionSettings,
+  limits: readonly LimitRangeItem[] = [],
+): Injection => {
   if (!asks(value)) return { outcome: "nothing" };
   const read = parse(podToInject, value);
   if (!read.ok)

@@ -18,7 +18,11 @@ export const watchLimitRanges = (
   const ranges = watchIn(namespaces, (namespace) =>
     makeReflector({ transport, clock, random, log, namespace, kind, onChange() {} }),
   );
-  ranges.start(signal).catch((error: unknown) => log.error({ error: errorOf(error) }, "LimitRange watch failed"));
+  ranges
+    .start(signal)
+    .catch((error: unknown) => log.error({ error: errorOf(error) }, "LimitRange watch failed"));
   return (namespace) =>
-    ranges.list().flatMap(({ metadata, spec }) => (metadata.namespace === namespace ? (spec.limits ?? []) : []));
+    ranges
+      .list()
+      .flatMap(({ metadata, spec }) => (metadata.namespace === namespace ? (spec.limits ?? []) : []));
 };

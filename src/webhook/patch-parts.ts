@@ -113,7 +113,12 @@ export const livenessProbe = (agentCpuLimit: number) => ({
 export const postStart = (container: string) => agentProbe(startedPath(container));
 
 /** An empty directory that the kubelet can mount only while the lease is held. */
-export const startGateMount = { name: volumeNames.startGate, mountPath: startGateDir, subPath: startGateLink, readOnly: true };
+export const startGateMount = {
+  name: volumeNames.startGate,
+  mountPath: startGateDir,
+  subPath: startGateLink,
+  readOnly: true,
+};
 
 export const appMount = { name: volumeNames.app, mountPath: appDir, readOnly: true };
 

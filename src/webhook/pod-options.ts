@@ -70,9 +70,7 @@ const readTask = (
 };
 
 /** What labels and annotations say; throws {@link InjectionRefused} for what cannot be meant. */
-export const readPodOptions = (
-  { annotations, labels }: PodToInject["metadata"],
-): PodOptions => {
+export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"]): PodOptions => {
   const notes = oursOf(annotations ?? {});
   const oneOf = <T extends string>(key: string, words: readonly T[], otherwise: T): T => {
     const value = notes[key] ?? otherwise;
@@ -81,11 +79,7 @@ export const readPodOptions = (
       throw new InjectionRefused(`${key} is ${shown(value)}: give ${words.join(" or ")}`);
     return found;
   };
-  const quantity = (
-    key: string,
-    read: (text: string) => number | undefined,
-    say: string,
-  ) => {
+  const quantity = (key: string, read: (text: string) => number | undefined, say: string) => {
     const text = notes[key];
     if (text === undefined) return undefined;
     const value = read(text);

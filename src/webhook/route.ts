@@ -79,7 +79,9 @@ export const addInjection = (app: HttpsApp, { settings, limitsIn, duration, onRe
     if (!read.ok)
       throw new ProblemError(problem("invalid_request", read.refusal.message, { field: read.refusal.field }));
     const asked = read.value.request;
-    const injection: Injection = isNewPod(asked) ? inject(asked.object, settings, limitsIn?.(asked.namespace)) : { outcome: "nothing" };
+    const injection: Injection = isNewPod(asked)
+      ? inject(asked.object, settings, limitsIn?.(asked.namespace))
+      : { outcome: "nothing" };
     if (injection.outcome === "refused" && asked.dryRun !== true) {
       const { message, resources, owner } = injection;
       onRefused({ namespace: asked.namespace, pod: asked.name, owner, message, resources });

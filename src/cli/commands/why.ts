@@ -18,6 +18,7 @@ import type { WallTime } from "../../core/time.ts";
 import { readLease } from "../../kube/leases.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
+import { explainHolderPod } from "../holder-pod.ts";
 import { resourceNamed } from "./get.ts";
 import { readOne, type ResourceView, secondsBetween, timeOf } from "../output/show.ts";
 import { columns, printable, span } from "../output/text.ts";
@@ -98,15 +99,16 @@ const whatNext = (one: ResourceView, now: WallTime): string => {
 };
 
 /** The paragraph, made of what `get` reads. */
-export const explain = (one: ResourceView, now: WallTime): string =>
-  printable([whoHas(one, now), whoWaits(one), whatNext(one, now)].filter(Boolean).join(" "));
+export const explain = (one: ResourceView, now: WallTime, pod?: string): string =>
+  printable([whoHas(one, now), pod, whoWaits(one), whatNext(one, now)].filter(Boolean).join(" "));
 
 export const why = async (text: string, flags: ClusterFlags, deps: CliDeps): Promise<void> => {
   const { client, namespace, close } = connect(flags, deps);
   const now = () => deps.clock.wall();
   try {
     const one = await readOne(client, resourceNamed(text, namespace), now);
-    deps.stdout.write(columns([[explain(one, now())]], "", deps.stdout.columns));
+    const pod = await explainHolderPod(client, one);
+    deps.stdout.write(columns([[explain(one, now(), pod)]], "", deps.stdout.columns));
   } finally {
     await close();
   }

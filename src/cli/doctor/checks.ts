@@ -7,11 +7,13 @@ import type { TableLogins } from "../../postgres/statements/logins.ts";
 import {
   fencedResourceKind,
   fencedSequenceKind,
+  podKind,
   secretKind,
   webhookConfigurationKind,
 } from "../../kube/kinds.ts";
 import type { Kind, KubeObject } from "../../kube/types.ts";
-import { webhookName } from "../../api/injection.ts";
+import { injectLabel, webhookName } from "../../api/injection.ts";
+import { checkHolderPods } from "../holder-pod.ts";
 import { readPages, secondsBetween } from "../output/show.ts";
 import {
   bindingKind,
@@ -207,6 +209,14 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
   FL016: async (_, { logins }) => judgeLogins((await logins?.()) ?? []),
   FL018: async ({ resources }) => judgeBoundaries(await resources()),
   FL019: async ({ resources, now }) => judgeRefusals(await resources(), now()),
+  async FL020({ client, namespace, resources }) {
+    const held = (await resources()).filter(({ status }) => status?.holder?.pod !== undefined);
+    if (held.length === 0) return [];
+    return checkHolderPods(
+      held,
+      await readPages(client, podKind, { namespace, labelSelector: `${injectLabel}=true` }),
+    );
+  },
 };
 
 export interface CheckReport {

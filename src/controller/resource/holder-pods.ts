@@ -113,7 +113,8 @@ export const watchHolderPods = async (deps: HolderPodsDeps, signal: AbortSignal)
       const since = known?.token === token ? known.since : now;
       timers.stuck.set(resource.name, { token, since });
       const waiters = resources.get(resource)?.status?.waiters ?? 0;
-      if (!mustYield(lifecycle, { stuckMs: elapsed(since, now), maxStuckMs: seconds * 1000, waiters })) continue;
+      if (!mustYield(lifecycle, { stuckMs: elapsed(since, now), maxStuckMs: seconds * 1000, waiters }))
+        continue;
       const reason = `the controller: pod ${name} was ${describePod(lifecycle)} for ${seconds} s`;
       await vacate(deps, pod, resource, signal, { token, reason });
     }
@@ -128,12 +129,14 @@ export const watchHolderPods = async (deps: HolderPodsDeps, signal: AbortSignal)
     const timers: PodTimers = timersByUid.get(uid) ?? { stuck: new Map() };
     timersByUid.set(uid, timers);
     const lifecycle = classifyPod(pod);
-    const done = await (lifecycle.state === "Finished" ? releaseFinished(pod, timers) : yieldStuck(pod, lifecycle, timers));
+    const done = await (lifecycle.state === "Finished"
+      ? releaseFinished(pod, timers)
+      : yieldStuck(pod, lifecycle, timers));
     if (!done) return { requeueAfterMs: pollIntervalMs };
     timersByUid.delete(uid);
     return {};
   };
-  const queue = makeQueue({ name: "pods", reconcile, concurrency, clock, random, log });
+  const queue = makeQueue({ ...deps, name: "pods", reconcile, concurrency });
   const pods = watchIn(namespaces, (namespace) =>
     makeReflector<PodObject>({
       transport,

@@ -5,7 +5,10 @@ import { inject } from "../../../src/webhook/inject.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
-import { type Caller, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
+import { type Caller, heldBy, makeCaller, pathOf } from "../../support/fenceline/caller.ts";
+import { registerWebhook, startWebhook } from "../../support/fenceline/webhook.ts";
+import { kubectlWith } from "../crds/support.ts";
+import { exited, running } from "../../support/pod-status.ts";
 import { patched } from "../../support/json-patch.ts";
 import { optedIn, settings } from "../../support/pods.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
@@ -17,7 +20,7 @@ collectOnFailure(() => cluster);
 let controller: Controller;
 
 beforeAll(async () => {
-  cluster = await startApi();
+  cluster = await startApi({ flags: { apiserver: ["--enable-admission-plugins=AlwaysPullImages"] } });
   await install(cluster);
   controller = await startController(cluster, { replica: "pods" });
 });
@@ -27,10 +30,10 @@ afterAll(async () => {
 });
 
 /** A pod that opted in, which no kubelet will ever run, and a caller with its credential. */
-const podOf = async (resource: string, name: string): Promise<Caller> => {
+const podOf = async (resource: string, name: string, spec: object = {}): Promise<Caller> => {
   const [namespace = ""] = resource.split("/");
   await workerToken(cluster, namespace, "worker");
-  const bare = optedIn({}, { serviceAccountName: "worker", terminationGracePeriodSeconds: 0 });
+  const bare = optedIn({}, { serviceAccountName: "worker", terminationGracePeriodSeconds: 0, ...spec });
   const pod = { ...bare, metadata: { ...bare.metadata, name, namespace } };
   const injected = inject(pod, { ...settings, image: `${imageRepository}:1` });
   if (injected.outcome !== "patch") throw new Error(`not injected: ${injected.outcome}`);
@@ -71,6 +74,33 @@ const ended = (name: string, exitCode: number) => ({
   ready: false,
   restartCount: 0,
   state: { terminated: { exitCode } },
+});
+
+it("admits an injected pod under the AlwaysPullImages admission plugin", async () => {
+  await using webhook = await startWebhook({ ...settings, image: `${imageRepository}:1` });
+  const namespace = await cluster.namespace("pull");
+  await registerWebhook(cluster, [namespace], webhook);
+  const args = ["create", "-n", namespace, "--dry-run=server", "-o", "json", "-f", "-"];
+  await expect
+    .poll(async () => JSON.parse(await kubectlWith(cluster, args, optedIn())).spec.initContainers, { timeout: 30_000 })
+    .toMatchObject([{ imagePullPolicy: "Always" }]);
+});
+
+it("keeps the lease while a sidecar drains, and reports that state only to the pod itself", async () => {
+  const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
+  const initContainers = [{ name: "proxy", image: "proxy:1", restartPolicy: "Always" }];
+  const pod = await podOf(resource, "draining", { initContainers });
+  const user = makeCaller({ ...controller, bearer: await workerToken(cluster, resource.split("/")[0] ?? "", "worker") });
+  await pod.renew(resource, heldBy(await pod.acquire(resource)));
+  const reportProxy = (status: object) =>
+    report(resource, "draining", { containerStatuses: [ended("app", 0)], initContainerStatuses: [{ ...ended("proxy", 0), ...status }] });
+  await reportProxy(running);
+  expect((await pod.get(`${pathOf(resource)}/pod`)).body).toMatchObject({ state: "Draining" });
+  expect((await user.get(`${pathOf(resource)}/pod`)).body).toMatchObject({ code: "forbidden" });
+  expect((await user.acquire(resource, { waitMs: 1000 })).body).toMatchObject({ code: "busy" });
+  await reportProxy(exited(0));
+  expect((await user.acquire(resource, { waitMs: 30_000 })).status).toBe(200);
+  await Promise.all([pod.close(), user.close()]);
 });
 
 describe("released from outside", () => {

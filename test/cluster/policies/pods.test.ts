@@ -215,7 +215,9 @@ describe("whoever applies it is warned", () => {
       expect(await warned(kind, [own("on-los")])).toContain("is it misspelt?");
       expect(await warned(kind, [{}, {}, "yes"])).toContain('must be "true" or "false"');
       expect(await warned(kind, [own("on-los"), {}, "false"])).toBe("");
-      expect(await warned(kind, [{}, probed])).toContain("a livenessProbe of its own keeps it");
+      expect(await warned(kind, [{}, probed])).toContain("a livenessProbe that the agent cannot forward");
+      const forwarded = [{ ...held, livenessProbe: { httpGet: { port: 80 } } }];
+      expect(await warned(kind, [{}, { containers: forwarded }])).toBe("");
       expect(await warned(kind, [{ "on-loss": "Report" }, probed])).toBe("");
       const told = [...probed.containers, { name: "other", image: "app:1" }];
       expect(await warned(kind, [{ containers: " other ," }, { containers: told }])).toBe("");
@@ -238,6 +240,7 @@ describe("whoever applies it is warned", () => {
     [{ "on-loss": "terminate" }],
     [{ "on-loss": "" }],
     [{ wait: "block" }],
+    [{ "yield-after": "1m" }],
     [{ "wait-timeout": "0" }],
     [{ "wait-timeout": "604801" }],
     [{ "wait-timeout": "10s" }],
@@ -263,9 +266,16 @@ describe("whoever applies it is warned", () => {
     for (const notes of [
       { resources: "a, b.c ,d-e,", "wait-timeout": "604800", "agent-cpu": "1", "agent-memory": "512Mi" },
       { "on-loss": "Report", wait: "Fail", containers: "app,", "agent-cpu": "0.5", "agent-memory": "48Mi" },
-      { wait: "Skip" },
+      { wait: "Skip", "yield-after": "Never" },
+      { containers: "migrate", proxies: "vpn", "yield-after": "30" },
     ]) {
-      const spec = { containers: [held] };
+      const spec = {
+        containers: [held],
+        initContainers: [
+          { ...held, name: "migrate" },
+          { name: "istio-init", image: "i:1" },
+        ],
+      };
       expect(inject(optedIn(notes, spec), settings).outcome).toBe("patch");
       expect(await warned("Job", [notes, spec])).toBe("");
     }

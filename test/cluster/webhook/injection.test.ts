@@ -126,11 +126,12 @@ describe("a pod", () => {
   });
 
   test("of a person comes with its warnings", async () => {
-    const pod = named(optedIn({}, { restartPolicy: "OnFailure" }), "warned");
+    const containers = [{ name: "app", image: "app:1", livenessProbe: { exec: { command: ["true"] } } }];
+    const pod = named(optedIn({}, { containers }), "warned");
     const said = await refusal(
       kubectlWith(cluster, ["create", "-n", ns, "-f", "-", "--dry-run=server", "--warnings-as-errors"], pod),
     );
-    expect(said).toContain("restarted in place");
+    expect(said).toContain("the agent cannot forward");
   });
 
   test("that does not ask is not touched", async () => {
@@ -180,7 +181,7 @@ describe("pods of controllers", () => {
 });
 
 describe("other webhooks", () => {
-  /** What a service mesh does: a sidecar before every other, and one more container beside the app. */
+  /** Acts as a mesh injector and an image mirror: adds proxies, and rewrites the init containers that it finds. */
   const startMesh = async (): Promise<Webhook> => {
     const { cert, key } = makeCertificate({ commonName: "mesh", names: ["127.0.0.1"] });
     const server = createServer({ cert, key }, (request, response) => {
@@ -189,13 +190,18 @@ describe("other webhooks", () => {
       request.on("end", () => {
         const { request: asked } = JSON.parse(Buffer.concat(parts).toString());
         const { initContainers } = asked.object.spec;
-        const mesh = { name: "mesh", image: "mesh:1" };
+        const mesh = { name: "istio-proxy", image: "mesh:1" };
         const first = { ...mesh, restartPolicy: "Always" };
         const patch = [
+          ...(initContainers ?? []).map(({ image }: { image: string }, index: number) => ({
+            op: "add",
+            path: `/spec/initContainers/${index}/image`,
+            value: `mirror.example/${image}`,
+          })),
           initContainers === undefined
             ? { op: "add", path: "/spec/initContainers", value: [first] }
             : { op: "add", path: "/spec/initContainers/0", value: first },
-          { op: "add", path: "/spec/containers/-", value: { ...mesh, name: "proxy" } },
+          { op: "add", path: "/spec/containers/-", value: { ...mesh, name: "linkerd-proxy" } },
         ];
         const answer = {
           uid: asked.uid,
@@ -224,7 +230,7 @@ describe("other webhooks", () => {
   };
 
   test.each(["a", "z"])(
-    "that are asked in the order of %s-mesh and inject: the agent is first, the mesh is whole",
+    "%s-mesh: its proxy starts before the agent, and its changes are kept",
     async (order) => {
       await using mesh = await startMesh();
       const namespace = await cluster.namespace("mesh");
@@ -239,10 +245,20 @@ describe("other webhooks", () => {
         await vi.waitFor(
           async () => {
             const { spec } = await create(optedIn(), ["--dry-run=server"], namespace);
-            expect(spec.initContainers?.map(({ name }) => name)).toEqual(["fenceline-agent", "mesh"]);
-            expect(spec.containers.map(({ name }) => name)).toEqual(["app", "proxy"]);
-            for (const { volumeMounts } of spec.containers)
-              expect(volumeMounts?.some(({ mountPath }) => mountPath === "/var/run/fenceline")).toBe(true);
+            expect(spec.initContainers).toMatchObject([
+              { name: "istio-proxy" },
+              // Webhooks run in name order, so only z-mesh sees the agent.
+              {
+                name: "fenceline-agent",
+                image: `${order === "z" ? "mirror.example/" : ""}${settings.image}`,
+              },
+            ]);
+            expect(
+              spec.containers.map(({ name, livenessProbe }) => [name, livenessProbe !== undefined]),
+            ).toEqual([
+              ["app", true],
+              ["linkerd-proxy", false],
+            ]);
           },
           { timeout: 20_000, interval: 200 },
         );

@@ -36,7 +36,7 @@ it("an installation as deploy/install.yaml makes it is well, and nothing is writ
   expect(said.stdout).not.toMatch(/^ +(error|warning|could not look|>) /m);
   expect(said.stdout).toMatch(/^Cluster\n {2}ok +FL001 {2}the API server answers, .*\n/);
   expect(said).toMatchObject({ code: 0, stderr: "" });
-  expect(said.stdout.match(/^ {2}ok /gm)).toHaveLength(17);
+  expect(said.stdout.match(/^ {2}ok /gm)).toHaveLength(18);
   expect(installation.api.revision()).toBe(before);
 });
 

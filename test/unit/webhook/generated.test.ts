@@ -107,7 +107,7 @@ const pods: fc.Arbitrary<TestPod> = fc
   )
   .map(([asked, wait, spec]) => plain(optedIn({ ...asked, ...wait }, spec as Partial<TestPod["spec"]>)));
 
-const ours = new Set(["fenceline", "fenceline-state", "fenceline-credential"]);
+const ours = new Set(["fenceline", "fenceline-state", "fenceline-credential", "fenceline-lease-required"]);
 const variables = new Set(["FENCELINE_DIR", "FENCELINE_AGENT_URL"]);
 
 /** A container without what injection may add to it. */

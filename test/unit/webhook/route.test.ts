@@ -138,8 +138,8 @@ describe("large reviews", () => {
 });
 
 test("warnings reach who makes the pod", async () => {
-  const { body } = await send(review(optedIn({}, { restartPolicy: "OnFailure" })));
-  expect(body.response.warnings).toEqual([expect.stringContaining("restarted in place")]);
+  const { body } = await send(review(optedIn({}, { containers: [{ name: "app", livenessProbe: { grpc: { port: 80 } } }] })));
+  expect(body.response.warnings).toEqual([expect.stringContaining("the agent cannot forward")]);
 });
 
 describe("a refusal", () => {
@@ -152,7 +152,7 @@ describe("a refusal", () => {
         code: 422,
         reason: "Invalid",
         message:
-          "fenceline: the pod uses the host's network, where the ports of two agents would meet: remove hostNetwork, or fenceline.dev/inject",
+          "fenceline: the pod uses the host's network, where agent ports would conflict: remove hostNetwork, or fenceline.dev/inject",
       },
     });
     expect(refused).toMatchObject([{ namespace: "shop", pod: "worker", resources: ["a", "b"] }]);

@@ -36,10 +36,10 @@ spec:
     - expression: oldObject != null || variables.inject != 'true' || size(variables.agents) == 1
       message: "this pod asks for Fenceline (label fenceline.dev/inject) and got no agent: the webhook inject.fenceline.dev is not there, is ignored, or does not serve this namespace"
       reason: Forbidden
-    - expression: oldObject != null || variables.inject != 'true' || variables.agents.all(c, (c.image.startsWith('{{ .Values.image.repository }}:') || c.image.startsWith('{{ .Values.image.repository }}@')) && !has(c.command) && c.?args.orValue([]) == ['agent'] && c.?restartPolicy.orValue('') == 'Always' && !has(c.lifecycle) && c.?ports.orValue([]).all(p, string(p.containerPort) == '7474') && has(c.startupProbe) && has(c.startupProbe.httpGet) && string(c.startupProbe.httpGet.port) == '7474')
-      message: "the container fenceline-agent is not the one that Fenceline injects (image of {{ .Values.image.repository }}, its arguments, port and probe): remove it from the pod, and let the webhook add it"
+    - expression: oldObject != null || variables.inject != 'true' || variables.agents.all(c, [':', '@'].exists(end, c.image.startsWith('{{ .Values.image.repository }}' + end) || c.image.contains('/' + '{{ .Values.image.repository }}'.substring('{{ .Values.image.repository }}'.indexOf('/') + 1) + end)) && !has(c.command) && c.?args.orValue([]) == ['agent'] && c.?restartPolicy.orValue('') == 'Always' && !has(c.lifecycle) && c.?ports.orValue([]).all(p, string(p.containerPort) == '7474') && has(c.startupProbe) && has(c.startupProbe.httpGet) && string(c.startupProbe.httpGet.port) == '7474')
+      message: "the container fenceline-agent is not the one that Fenceline injects (image of {{ .Values.image.repository }} or a mirror of it, its arguments, port and probe): remove it from the pod, and let the webhook add it"
       reason: Forbidden
-    - expression: oldObject == null || variables.inject != 'true' || variables.agents.all(c, (c.image.startsWith('{{ .Values.image.repository }}:') || c.image.startsWith('{{ .Values.image.repository }}@')) || oldObject.spec.?initContainers.orValue([]).exists(o, o.name == c.name && o.image == c.image))
+    - expression: oldObject == null || variables.inject != 'true' || variables.agents.all(c, [':', '@'].exists(end, c.image.startsWith('{{ .Values.image.repository }}' + end) || c.image.contains('/' + '{{ .Values.image.repository }}'.substring('{{ .Values.image.repository }}'.indexOf('/') + 1) + end)) || oldObject.spec.?initContainers.orValue([]).exists(o, o.name == c.name && o.image == c.image))
       message: "the container fenceline-agent keeps an image of {{ .Values.image.repository }}: name the containers that get another one"
       reason: Forbidden
     - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/inject'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/inject'].orValue('')
@@ -48,7 +48,7 @@ spec:
     - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/task'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/task'].orValue('')
       message: "the label fenceline.dev/task of a pod stays as it is: its agent has read it. Make a new pod"
       reason: Invalid
-    - expression: oldObject == null || ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'].all(key, object.metadata.?annotations[?key].orValue('') == oldObject.metadata.?annotations[?key].orValue(''))
+    - expression: oldObject == null || ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'].all(key, object.metadata.?annotations[?key].orValue('') == oldObject.metadata.?annotations[?key].orValue(''))
       message: "the annotations fenceline.dev/… of a pod stay as they are: its agent has read them. Make a new pod"
       reason: Invalid
 ---
