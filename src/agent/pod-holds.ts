@@ -102,16 +102,17 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     needsPostStart = false;
   };
 
+  const onPoll = (unsupported: boolean): void => {
+    needsPostStart = unsupported;
+    sync();
+  };
+
   const contendLater = async (hold: ResourceHold, finished: boolean): Promise<void> => {
     stopWatch();
     watch = { finished, stop: new AbortController() };
     const { signal } = watch.stop;
     const { resource } = hold;
     const reason = finished ? "finished" : (hold.view().reason ?? "deadline");
-    const onPoll = (unsupported: boolean): void => {
-      needsPostStart = unsupported;
-      sync();
-    };
     const next = await watchPod(deps, { resource, reason, gated: startGate !== undefined, onPoll }, signal);
     if (next === "never" || signal.aborted) return;
     log.info({ resource }, "contending for the lease again");

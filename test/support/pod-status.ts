@@ -28,6 +28,9 @@ export interface PodSketch {
   annotations?: Record<string, string>;
 }
 
+const statuses = (byName: Record<string, Status>) =>
+  Object.entries(byName).map(([name, status]) => ({ name, ...status }));
+
 export const sketchPod = (sketch: PodSketch): PodObject => {
   const {
     containers,
@@ -38,8 +41,6 @@ export const sketchPod = (sketch: PodSketch): PodObject => {
     annotations = {},
   } = sketch;
   const sidecars = { "fenceline-agent": running, ...sketch.sidecars };
-  const statuses = (byName: Record<string, Status>) =>
-    Object.entries(byName).map(([name, status]) => ({ name, ...status }));
   return {
     metadata: { name: "worker", namespace: "shop", uid: "u", resourceVersion: "1", annotations },
     spec: {

@@ -82,7 +82,9 @@ it("admits an injected pod under the AlwaysPullImages admission plugin", async (
   await registerWebhook(cluster, [namespace], webhook);
   const args = ["create", "-n", namespace, "--dry-run=server", "-o", "json", "-f", "-"];
   await expect
-    .poll(async () => JSON.parse(await kubectlWith(cluster, args, optedIn())).spec.initContainers, { timeout: 30_000 })
+    .poll(async () => JSON.parse(await kubectlWith(cluster, args, optedIn())).spec.initContainers, {
+      timeout: 30_000,
+    })
     .toMatchObject([{ imagePullPolicy: "Always" }]);
 });
 
@@ -90,10 +92,16 @@ it("keeps the lease while a sidecar drains, and reports that state only to the p
   const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
   const initContainers = [{ name: "proxy", image: "proxy:1", restartPolicy: "Always" }];
   const pod = await podOf(resource, "draining", { initContainers });
-  const user = makeCaller({ ...controller, bearer: await workerToken(cluster, resource.split("/")[0] ?? "", "worker") });
+  const user = makeCaller({
+    ...controller,
+    bearer: await workerToken(cluster, resource.split("/")[0] ?? "", "worker"),
+  });
   await pod.renew(resource, heldBy(await pod.acquire(resource)));
   const reportProxy = (status: object) =>
-    report(resource, "draining", { containerStatuses: [ended("app", 0)], initContainerStatuses: [{ ...ended("proxy", 0), ...status }] });
+    report(resource, "draining", {
+      containerStatuses: [ended("app", 0)],
+      initContainerStatuses: [{ ...ended("proxy", 0), ...status }],
+    });
   await reportProxy(running);
   expect((await pod.get(`${pathOf(resource)}/pod`)).body).toMatchObject({ state: "Draining" });
   expect((await user.get(`${pathOf(resource)}/pod`)).body).toMatchObject({ code: "forbidden" });

@@ -8,7 +8,7 @@ import {
   probedApp,
   shell,
   sidecar,
-  withLaterToken,
+  withNewToken,
   work,
 } from "../../support/e2e/workloads.ts";
 
@@ -23,14 +23,17 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
   }) => {
     await using ns = await openWorkloads(lab);
     await ns.create("Deployment", "web", {}, { containers: [probedApp] });
-    await expect.poll(() => ns.log("web"), slowly).toMatch(/^start 1$/m);
+    const token = await ns.token("web");
+    await expect.poll(() => ns.log("web"), slowly).toContain(`start ${token}\n`);
     await ns.suspend(true);
     await ns.loseLease();
-    await expect.poll(() => ns.get("events"), slowly).toContain("fenceline-lease-required");
+    await expect
+      .poll(() => ns.states("web"), { ...slowly, interval: 250 })
+      .toMatchObject([{ state: "Gated" }]);
     await expect.poll(() => ns.log("web", agent), slowly).toContain("contending for the lease again");
     expect(await ns.states("web")).toMatchObject([{ running: [] }]);
     await ns.suspend(false);
-    await expect.poll(() => ns.log("web"), slowly).toMatch(withLaterToken("start"));
+    await expect.poll(() => ns.log("web"), slowly).toMatch(withNewToken("start", token));
     expect(await ns.states("web")).toMatchObject([{ running: ["app/1"] }]);
     expect(await ns.log("web", agent)).not.toContain("HTTP status");
   });
@@ -41,12 +44,13 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
     await using ns = await openWorkloads(lab);
     const containers = [shell("app", logStart, { image: "busybox:typo", imagePullPolicy: "Never" })];
     await ns.create("Job", "typo", { "yield-after": "15" }, { containers });
+    const token = await ns.token("typo");
     const stuck = "Stuck (container app: ErrImageNeverPull)";
     await expect.poll(() => ns.fenceline("why", "r"), slowly).toContain(`Its pod is ${stuck}.`);
     await expect.poll(() => ns.get("events"), slowly).toContain(`was ${stuck} for 15 s`);
     await expect.poll(() => ns.log("typo", agent), slowly).toContain('"reason":"forced"');
     await ns.kubectl("set", "image", `pod/${await ns.podName("typo")}`, "app=busybox:1");
-    await expect.poll(() => ns.log("typo"), slowly).toMatch(withLaterToken("start"));
+    await expect.poll(() => ns.log("typo"), slowly).toMatch(withNewToken("start", token));
   });
 
   test("a crash-looping holder is reported by doctor and yields to a waiter", async ({ expect }) => {
@@ -61,8 +65,9 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
     await expect
       .poll(() => ns.fenceline("doctor", "-o", "json"), slowly)
       .toContain("held by pod broken-0, which is Stuck (container app: CrashLoopBackOff)");
+    const token = await ns.token("broken");
     await ns.create("Deployment", "standby", { wait: "Start" });
-    await expect.poll(() => ns.log("standby"), slowly).toMatch(withLaterToken("held"));
+    await expect.poll(() => ns.log("standby"), slowly).toMatch(withNewToken("held", token));
   });
 
   test("a loss during an init container delays the application until the lease is held again", async ({
@@ -76,10 +81,11 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
       { containers: "migrate,app" },
       { initContainers: [migrate], containers: [shell("app", logStart)] },
     );
-    await expect.poll(() => ns.log("job", "migrate"), slowly).toBe("start 1\n");
+    const token = await ns.token("job");
+    await expect.poll(() => ns.log("job", "migrate"), slowly).toBe(`start ${token}\n`);
     await ns.loseLease();
     await expect.poll(() => ns.states("job"), slowly).toMatchObject([{ outcome: "Succeeded" }]);
-    expect(await ns.log("job")).toMatch(withLaterToken("start"));
+    expect(await ns.log("job")).toMatch(withNewToken("start", token));
   });
 
   test("a task with a mesh proxy and a slowly draining sidecar succeeds in one attempt", async ({
@@ -97,7 +103,7 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
     );
     await expect.poll(() => ns.status("fencedtasks/pay"), slowly).toMatchObject({ state: "Succeeded" });
     await expect.poll(() => ns.pods("pay"), slowly).toMatchObject([{ status: { phase: "Succeeded" } }]);
-    expect(await ns.log("pay", "drain")).toBe("start 1\n");
+    expect(await ns.log("pay", "drain")).toBe(`start ${await ns.token("pay")}\n`);
     expect(await ns.log("pay", agent)).toContain("released the lease");
   });
 
@@ -105,7 +111,7 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
     await using ns = await openWorkloads(lab);
     const resources = { limits: { cpu: "200m", memory: "64Mi" } };
     await ns.create("Job", "job", {}, { containers: [shell("app", work, { resources })] });
-    await expect.poll(() => ns.log("job"), slowly).toMatch(/^held 1$/m);
+    await expect.poll(() => ns.log("job"), slowly).toMatch(/^held \d+$/m);
     const name = await ns.podName("job");
     expect(JSON.parse(await ns.get(`pods/${name}`)).status.qosClass).toBe("Guaranteed");
     await lab.pod(ns.namespace, name).kill(agent);
@@ -131,7 +137,7 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
       spec: { limits: [limit] },
     });
     await ns.create("CronJob", "job", {}, { containers: [shell("app", logStart)] });
-    await expect.poll(() => ns.log("job"), slowly).toBe("start 1\n");
+    await expect.poll(() => ns.log("job"), slowly).toBe(`start ${await ns.token("job")}\n`);
     await ns.kubectl(
       "debug",
       await ns.podName("job"),

@@ -1,7 +1,6 @@
 /** Every workload kind with every `wait` and `on-loss` value that admission accepts for it. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type LossAction, lossActions, type Wait, waits } from "../../../src/api/agent-config.ts";
-import { until } from "../../harness/local-cluster/process.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { installed } from "../../support/e2e/installation.ts";
 import {
@@ -10,7 +9,7 @@ import {
   probedApp,
   shell,
   sidecar,
-  withLaterToken,
+  withNewToken,
   type WorkloadKind,
   workloadKinds,
 } from "../../support/e2e/workloads.ts";
@@ -32,9 +31,7 @@ describe("a busy resource", () => {
   beforeAll(async () => {
     ns = await openWorkloads(lab);
     await ns.create("Job", "holder");
-    await until("the holder to start", slowly.timeout, async () =>
-      (await ns.log("holder")).includes("held 1"),
-    );
+    await ns.token("holder");
   });
   afterAll(() => ns[Symbol.asyncDispose]());
 
@@ -55,18 +52,18 @@ describe("a busy resource", () => {
 });
 
 /** A line that the application logs after a loss, and the state that its pod reaches. */
-const expectAfterLoss = (kind: WorkloadKind, wait: Wait, onLoss: LossAction) => {
+const expectAfterLoss = (kind: WorkloadKind, wait: Wait, onLoss: LossAction, token: string) => {
   const firstRun = { running: ["app/0"] };
-  if (kind === "FencedTask") return { line: withLaterToken("start"), pod: firstRun };
+  if (kind === "FencedTask") return { line: withNewToken("start", token), pod: firstRun };
   if (onLoss === "Report")
     return {
-      line: isLongRunning(kind) || wait === "Start" ? withLaterToken("held") : /^lost $/m,
+      line: isLongRunning(kind) || wait === "Start" ? withNewToken("held", token) : /^lost $/m,
       pod: firstRun,
     };
   if (!isLongRunning(kind)) return { line: /^lost $/m, pod: { state: "Finished", outcome: "Failed" } };
   return wait === "Start"
-    ? { line: withLaterToken("held"), pod: { running: [expect.not.stringMatching(/\/0$/)] } }
-    : { line: withLaterToken("start"), pod: { running: ["app/1"] } };
+    ? { line: withNewToken("held", token), pod: { running: [expect.not.stringMatching(/\/0$/)] } }
+    : { line: withNewToken("start", token), pod: { running: ["app/1"] } };
 };
 
 describe.concurrent("a lost lease", () => {
@@ -75,10 +72,13 @@ describe.concurrent("a lost lease", () => {
     async ({ kind, wait, onLoss }, { expect }) => {
       await using ns = await openWorkloads(lab);
       await ns.create(kind, "work", { wait, "on-loss": onLoss }, spec);
-      await expect.poll(() => ns.log("work"), slowly).toMatch(wait === "Start" ? /^held 1$/m : /^start 1$/m);
+      const token = await ns.token("work");
+      await expect
+        .poll(() => ns.log("work"), slowly)
+        .toContain(`${wait === "Start" ? "held" : "start"} ${token}\n`);
       await ns.loseLease();
 
-      const expected = expectAfterLoss(kind, wait, onLoss);
+      const expected = expectAfterLoss(kind, wait, onLoss, token);
       await expect.poll(() => ns.log("work"), slowly).toMatch(expected.line);
       await expect
         .poll(() => ns.states("work"), slowly)

@@ -1,7 +1,9 @@
 /** Ordinary shell workloads of every kind, in a namespace with one FencedResource named `r`. */
+import { setTimeout } from "node:timers/promises";
 import { type PodObject, podSchema } from "../../../src/api/k8s.ts";
 import { classifyPod } from "../../../src/core/pod.ts";
 import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
+import { until } from "../../harness/local-cluster/process.ts";
 import { cli } from "../../unit/cli/in-process.ts";
 
 export const workloadKinds = ["Job", "CronJob", "Deployment", "StatefulSet", "FencedTask"] as const;
@@ -110,6 +112,13 @@ export const openWorkloads = async (lab: NodesLab) => {
         get(`pods/${metadata.name}/log?container=${container}`).catch(String);
       return (await Promise.all((await pods(name)).map(read))).join("\n");
     },
+    /** Waits until the workload's agent has been granted a token. It is not always 1: a slow grant can leave a gap. */
+    token(name: string): Promise<string> {
+      return until(`${name} to be granted a token`, 150_000, async () => {
+        await setTimeout(1000);
+        return /"token":"?(\d+).*"granted"/.exec(await this.log(name, "fenceline-agent"))?.[1];
+      });
+    },
     status: async (path = "fencedresources/r"): Promise<unknown> =>
       JSON.parse(await get(path, "apis/fenceline.dev/v1alpha1")).status,
     /** `annotations` are given without the `fenceline.dev/` prefix. */
@@ -139,5 +148,6 @@ export const openWorkloads = async (lab: NodesLab) => {
   };
 };
 
-/** Matches a log line with any token but the first. */
-export const withLaterToken = (word: string): RegExp => new RegExp(`^${word} (?!1$)\\d+$`, "m");
+/** Matches the log line `WORD TOKEN` with any token but `old`. */
+export const withNewToken = (word: string, old: string): RegExp =>
+  new RegExp(`^${word} (?!${old}$)\\d+$`, "m");

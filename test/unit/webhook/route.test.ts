@@ -138,7 +138,9 @@ describe("large reviews", () => {
 });
 
 test("warnings reach who makes the pod", async () => {
-  const { body } = await send(review(optedIn({}, { containers: [{ name: "app", livenessProbe: { grpc: { port: 80 } } }] })));
+  const { body } = await send(
+    review(optedIn({}, { containers: [{ name: "app", livenessProbe: { grpc: { port: 80 } } }] })),
+  );
   expect(body.response.warnings).toEqual([expect.stringContaining("the agent cannot forward")]);
 });
 
