@@ -15,7 +15,7 @@
 import type { LossAction, Wait } from "../api/agent-config.ts";
 import { after, elapsed, type MonoTime } from "../core/time.ts";
 import { acquireRetryMs } from "../holder/backoff.ts";
-import { slept, type WaitEnd } from "../holder/wait.ts";
+import { slept, unreachableCause, type WaitEnd } from "../holder/wait.ts";
 import type { SkipNote } from "./files.ts";
 import type { PodTask } from "./pod-task.ts";
 import { type PodWatchDeps, watchPod } from "./pod-watch.ts";
@@ -333,6 +333,6 @@ const failureOf = (resource: string, end: NoRight): HoldFailure => {
     case "refused":
       return { kind: "failed", detail: `${resource}: refused (${end.code}): ${end.detail}` };
     case "unreachable":
-      return { kind: "unreachable", detail: `${resource}: the coordinator cannot be reached: ${end.detail}` };
+      return { kind: "unreachable", detail: `${resource}: ${unreachableCause(end.code)}: ${end.detail}` };
   }
 };

@@ -3,6 +3,7 @@
  *
  * An attempt that ended never holds again; a hold may be given the next one.
  */
+import { traceIdOf } from "../api/headers.ts";
 import type { LossReason } from "../core/loss.ts";
 import type { HeldBody } from "../holder/client.ts";
 import type { Holder, HolderAttempt, ReleaseEnd } from "../holder/holder.ts";
@@ -224,7 +225,18 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       const end = await holding.granted;
       if (end.kind === "granted") {
         const { token, guarantee, openEffects } = end;
-        log.info({ resource, attempt: own, token, guarantee, openEffects }, "granted");
+        log.info(
+          {
+            resource,
+            attempt: own,
+            holder: end.holder,
+            traceId: traceIdOf(own),
+            token,
+            guarantee,
+            openEffects,
+          },
+          "granted",
+        );
         return end;
       }
       if (current === holding) {
