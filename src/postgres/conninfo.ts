@@ -10,27 +10,74 @@ export type ParsedSettings = { ok: true; settings: Settings } | { ok: false; mes
 
 const wrong = (message: string): ParsedSettings => ({ ok: false, message });
 
-const scheme = /^postgres(?:ql)?:\/\//i;
+/** Includes JDBC's prefix and SQLAlchemy's driver suffix. */
+const schemePattern = String.raw`(?:jdbc:)?postgres(?:ql)?(?:\+\w+)?://`;
+const scheme = new RegExp(`^${schemePattern}`, "i");
+const uriLine = new RegExp(String.raw`^(?:(?:export\s+)?([\w.]+)\s*=\s*)?(["']?${schemePattern}.*)$`, "i");
 
-/** Without what people save around it: a byte-order mark, line ends, comments, the name of a variable, quotes. */
+const unquote = (text: string): string | undefined => /^(["'])([^]*?)\1\s*(?:#.*)?$/.exec(text)?.[2];
+
+/** Extracts connection strings from a file that may be in `.env` format. `DATABASE_URL` takes precedence over other names. */
 const unwrapped = (text: string): string[] => {
-  const uris = text.split(/[\r\n]+/).filter((line) => /^[^#]*postgres(?:ql)?:\/\//i.test(line));
-  return (uris.length > 0 ? uris : [text]).map((line) => {
-    const bare = line.trim().replace(/^(?:export\s+)?\w+\s*=\s*(?=["']?postgres(?:ql)?:\/\/)/i, "");
-    return /^(["'])([^]*)\1$/.exec(bare)?.[2] ?? bare;
-  });
+  const lines = text
+    .split(/[\r\n]+/)
+    .map((line) => line.trim())
+    .filter((line) => !line.startsWith("#"));
+  const uris = lines.map((line) => uriLine.exec(line)).filter((match) => match !== null);
+  if (uris.length === 0) {
+    const pairs = lines.join("\n").trim();
+    // An empty string would select libpq's default database, which a commented-out URL must not.
+    return [pairs === "" ? text.trim() : (unquote(pairs) ?? pairs)];
+  }
+  const preferred = uris.filter(([, name]) => name === "DATABASE_URL");
+  return (preferred.length > 0 ? preferred : uris).map(
+    ([, , value = ""]) => unquote(value) ?? value.replace(/\s+#[^@]*$/, ""),
+  );
+};
+
+/** Translates the spellings of JDBC and asyncpg into libpq's. */
+const translate = (settings: Map<string, string>): void => {
+  const ssl = settings.get("ssl") ?? "";
+  const modes = new Map([
+    ["true", "verify-full"],
+    ["false", "disable"],
+  ]);
+  const mode = /^(disable|allow|prefer|require|verify-ca|verify-full)$/.test(ssl) ? ssl : modes.get(ssl);
+  if (mode !== undefined) {
+    settings.delete("ssl");
+    if (!settings.has("sslmode")) settings.set("sslmode", mode);
+  }
+  for (const [alias, name] of Object.entries(jdbcNames)) {
+    const value = settings.get(alias);
+    if (value === undefined) continue;
+    settings.delete(alias);
+    settings.set(name, value);
+  }
+};
+
+const jdbcNames = {
+  ApplicationName: "application_name",
+  channelBinding: "channel_binding",
+  connectTimeout: "connect_timeout",
+  currentSchema: "schema",
+  gssEncMode: "gssencmode",
+  targetServerType: "target_session_attrs",
 };
 
 export const parseConninfo = (text: string): ParsedSettings => {
   if (/[\0\uFFFD]/.test(text)) return wrong("it is not UTF-8: save it as that");
   const [bare = "", ...more] = unwrapped(text);
   if (more.length > 0) return wrong("it has several URLs: keep one");
+  if (/^(?:export\s+)?[A-Z_][A-Z\d_]*\s*=/.test(bare))
+    return wrong("no environment variable in it holds a postgres:// URL: set DATABASE_URL");
   if (!scheme.test(bare))
     return /^(?:[\w+:.-]*:\/\/|postgres(?:ql)?:)/i.test(bare)
       ? wrong("it must begin with postgres://")
       : parsePairs(bare);
+  if (/\$\{\w+\}|\[YOUR-PASSWORD\]/.test(bare))
+    return wrong("it contains a placeholder: replace it with the value");
   try {
-    return parseUri(bare.replace(scheme, ""));
+    return parseUri(bare.replace(scheme, ""), /^jdbc:/i.test(bare));
   } catch {
     // Of decodeURIComponent.
     return wrong("it cannot be read: write % as %25 where it stands for itself");
@@ -38,7 +85,7 @@ export const parseConninfo = (text: string): ParsedSettings => {
 };
 
 /** `user:password@host:port,host:port/database?key=value&key=value` */
-const parseUri = (uri: string): ParsedSettings => {
+const parseUri = (uri: string, isJdbc: boolean): ParsedSettings => {
   const settings = new Map<string, string>();
   const set = (key: string, value: string): void => {
     if (value !== "") settings.set(key, decodeURIComponent(value));
@@ -61,12 +108,16 @@ const parseUri = (uri: string): ParsedSettings => {
   set("dbname", database);
   for (const pair of query.split("&").filter((pair) => pair !== "")) {
     const [key = "", value, ...more] = pair.split("=");
-    if (value === undefined || more.length > 0) return wrong("a parameter must be written as key=value");
+    if (value === undefined || (more.length > 0 && !isJdbc))
+      return wrong("a parameter must be written as key=value");
     const name = decodeURIComponent(key);
-    // As JDBC writes it.
-    if (name === "ssl" && value === "true") settings.set("sslmode", "require");
+    // JDBC decodes values as form data.
+    if (isJdbc) settings.set(name, decodeURIComponent([value, ...more].join("=").replaceAll("+", " ")));
+    // libpq reads this more leniently than JDBC does.
+    else if (name === "ssl" && value === "true") settings.set("sslmode", "require");
     else settings.set(name, decodeURIComponent(value));
   }
+  translate(settings);
   return { ok: true, settings };
 };
 

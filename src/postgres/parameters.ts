@@ -15,7 +15,7 @@ interface Parameter {
 /** Makes no difference to what is done here. */
 const unneeded: Parameter = {};
 
-/** Keywords of libpq, and what Prisma, node-postgres and poolers add to the URLs that people have. */
+/** Keywords of libpq, and what Prisma, node-postgres, JDBC, SQLAlchemy and poolers add to the URLs that people have. */
 export const parameters: Readonly<Record<string, Parameter>> = {
   host: { env: "PGHOST" },
   port: { env: "PGPORT" },
@@ -61,6 +61,20 @@ export const parameters: Readonly<Record<string, Parameter>> = {
   statement_cache_size: unneeded,
   uselibpqcompat: unneeded,
   schema: unneeded,
+  supa: unneeded,
+  workaround: unneeded,
+  pool_mode: unneeded,
+  prepared_statement_cache_size: unneeded,
+  async_fallback: unneeded,
+  prepareThreshold: unneeded,
+  preferQueryMode: unneeded,
+  reWriteBatchedInserts: unneeded,
+  stringtype: unneeded,
+  loginTimeout: unneeded,
+  socketTimeout: unneeded,
+  tcpKeepAlive: unneeded,
+  defaultRowFetchSize: unneeded,
+  loadBalanceHosts: unneeded,
 
   hostaddr: { env: "PGHOSTADDR", only: [], instead: "write the address as host" },
   require_auth: { env: "PGREQUIREAUTH", only: [] },
@@ -77,12 +91,23 @@ export const parameters: Readonly<Record<string, Parameter>> = {
   sslaccept: { only: [], instead: "write sslmode=verify-full for strict, sslmode=require for anything else" },
 };
 
-/** Why settings cannot be used. Names a parameter that is known, and never quotes a value. */
+/** An unescaped password spills into the settings after it, or into a query that then contains the `@`. */
+const canQuote = (name: string, settings: Settings): boolean => {
+  const names = [...settings.keys()];
+  return (
+    /^\w{1,40}$/.test(name) &&
+    names[names.indexOf(name) - 1] !== "password" &&
+    settings.has("host") &&
+    ![...settings].slice(names.indexOf(name)).join().includes("@")
+  );
+};
+
+/** Explains why settings cannot be used. Never quotes a value. */
 export const refusalOf = (settings: Settings, isTenant: boolean): string | undefined => {
   for (const [name, value] of settings) {
     const parameter = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
     if (parameter === undefined)
-      return `${isTenant || !/^\w+$/.test(name) ? "it has a parameter that is unknown" : `${name} is no parameter`}: see those of libpq`;
+      return `unknown parameter${canQuote(name, settings) ? ` ${name}` : ""}: correct or remove it`;
     const { env, local, only, instead = "take it out" } = parameter;
     if (isTenant && local) return `${name} is for the command line only: take it out`;
     if (only === undefined || only.includes(value) || value === "") continue;

@@ -20,10 +20,31 @@ describe("a URL as it is saved", () => {
     ["as a variable", `DATABASE_URL=${url}`],
     ["out of a file with comments and other variables", `# main\nPORT=80\nexport DATABASE_URL='${url}'\n`],
     ["with the scheme in capitals", url.replace("postgres", "POSTGRES")],
+    ["with a trailing comment", `${url} # staging`],
+    ["quoted, with a trailing comment", `DATABASE_URL="${url}" # the "main" one`],
+    ["beside Prisma's DIRECT_URL", `DIRECT_URL="${url}2"\nDATABASE_URL="${url}?pgbouncer=true"`],
+    ["from SQLAlchemy", url.replace("postgres", "postgresql+psycopg2")],
+    ["from Supabase", `${url}?supa=base-pooler.x`],
+    [
+      "from JDBC",
+      "spring.datasource.url=jdbc:postgresql://db.shop:6432/books?user=app&password=pass&ApplicationName=a",
+    ],
+    ["as pairs below a comment", "# main\nhost=db.shop port=6432 user=app password=pass dbname=books"],
     ["as pairs", "host=db.shop port=6432 user=app password=pass dbname=books"],
   ])("%s", ([, text = ""]) => {
     expect(read(text)).toBe("app:pass@db.shop:6432/books verify-full");
     expect(read(text, undefined, home)).toBe("app:pass@db.shop:6432/books require");
+  });
+
+  test.for([
+    [
+      "jdbc:postgresql://db/books?user=app&password=a+b%2B==&ssl=true",
+      "app:a b+==@db:5432/books verify-full",
+    ],
+    ["jdbc:postgresql://db/books?user=app&sslmode=require&ssl=true", "app:@db:5432/books require"],
+    ["postgresql+asyncpg://app@db/books?ssl=verify-ca", "app:@db:5432/books verify-ca"],
+  ])("%s keeps its driver's meaning", ([text = "", expected]) => {
+    expect(read(text, undefined, home)).toBe(expected);
   });
 
   test("a password with an @ that was not encoded is taken whole", () => {
@@ -65,8 +86,10 @@ describe("what a tenant wrote", () => {
     [`${url}?passfile=/key`, "passfile is for the command line only: take it out"],
     [`${url}?options=-crole%3Ddba`, "options is for the command line only: take it out"],
     [`${url}?sslmode=prefer`, "sslmode must be one of disable, require, verify-ca, verify-full"],
-    [`${url}?secret=1`, "it has a parameter that is unknown: see those of libpq"],
-    [`${url}?constructor=1`, "it has a parameter that is unknown: see those of libpq"],
+    [`${url}?typo=1`, "unknown parameter typo: correct or remove it"],
+    ["postgres://app:1/a?secret=1@db/books", "unknown parameter: correct or remove it"],
+    ["host=db password=top secret=1", "unknown parameter: correct or remove it"],
+    [`${url}?constructor=1`, "unknown parameter constructor: correct or remove it"],
     ["postgres://app@db.shop/books%0A", "it contains control characters"],
   ])("%s: %s", ([text = "", message]) => {
     expect(read(text)).toBe(`database URL: ${message}`);
@@ -76,6 +99,9 @@ describe("what a tenant wrote", () => {
 describe("what cannot be taken is named, with what to do", () => {
   test.for([
     ["mysql://app@db/books", "it must begin with postgres://"],
+    [`# ${url}`, "it cannot be read: write postgres://user:password@host:5432/database"],
+    [url.replace("pass", "[YOUR-PASSWORD]"), "it contains a placeholder: replace it with the value"],
+    ["PORT=80\nDATABASE_URL=", "no environment variable in it holds a postgres:// URL: set DATABASE_URL"],
     ["hello", "it cannot be read: write postgres://user:password@host:5432/database"],
     [`${url}\n${url}2`, "it has several URLs: keep one"],
     [Buffer.from(url, "utf16le").toString(), "it is not UTF-8: save it as that"],
@@ -86,7 +112,7 @@ describe("what cannot be taken is named, with what to do", () => {
     ],
     ["postgres://::1/books", "the host cannot be read: write an IPv6 address as [::1]"],
     [`${url}?hostaddr=10.0.0.1`, "hostaddr (PGHOSTADDR) is not supported: write the address as host"],
-    [`${url}?sslmod=require`, "sslmod is no parameter: see those of libpq"],
+    [`${url}?sslmod=require`, "unknown parameter sslmod: correct or remove it"],
     [
       `${url}?target_session_attrs=standby`,
       "target_session_attrs (PGTARGETSESSIONATTRS) must be any or read-write or primary: Fenceline writes, so it needs the primary",
