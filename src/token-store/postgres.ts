@@ -19,6 +19,8 @@ export interface PostgresStoreDeps {
 /** How often one call tries again after a conflict or a lost answer: what may have been reserved is a gap. */
 const rounds = 6;
 const partMs = 50;
+/** After a failover, a statement sent to the old primary delays grants for this long. */
+const timeoutMs = 5_000;
 
 const tokenOf = (text: string): Token => parseToken(text) ?? noToken;
 
@@ -45,7 +47,7 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
   const run = async <Row>(statement: Statement<Row>, options: RunOptions): Promise<Row[]> => {
     for (let round = 1; ; round += 1) {
       try {
-        return await database.run(statement, options);
+        return await database.run(statement, { ...options, withinMs: timeoutMs });
       } catch (error) {
         const again =
           error instanceof DatabaseError &&
@@ -66,7 +68,12 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
           if (block !== undefined)
             return { outcome: "reserved", base: tokenOf(block.base), ceiling: tokenOf(block.ceiling) };
           const [row] = await run(sequenceState(resource), { signal });
-          return refusalOf(stateOf(row), issuer);
+          const refusal = refusalOf(stateOf(row), issuer);
+          // The controller can open the sequence between the two statements.
+          const hasTokens = row !== undefined && tokenOf(row.ceiling) < lastToken && lowest < lastToken;
+          return refusal.outcome === "exhausted" && hasTokens
+            ? { outcome: "not_ready", reason: "unopened" }
+            : refusal;
         },
         (message) => ({ outcome: "unavailable", message }),
       ),

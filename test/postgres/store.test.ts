@@ -49,6 +49,16 @@ storeContract("PostgreSQL", () => ({
   },
 }));
 
+test("does not report a sequence as exhausted when it opens during a reservation", async () => {
+  const controller = storeOn((...args) => database.run(...args));
+  const coordinator = storeOn(async (...args) => {
+    const rows = await database.run(...args);
+    await controller.open("shop/opening", noToken);
+    return rows;
+  });
+  expect(await coordinator.reserve("shop/opening", 1n, noToken)).toMatchObject({ outcome: "not_ready" });
+});
+
 describe("a server that fails between and within statements", () => {
   type Block = Extract<Reservation, { outcome: "reserved" }>;
   const given = (all: readonly Reservation[]) =>
