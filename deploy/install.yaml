@@ -1347,7 +1347,7 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [fenceline-ca]
-    verbs: [get, patch]
+    verbs: [get, list, watch, patch]
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]

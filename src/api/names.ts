@@ -156,6 +156,7 @@ export const eventTypes = {
   GuaranteeChanged: "Normal",
   Waiting: "Normal",
   InjectionRefused: "Warning",
+  SecretRestored: "Warning",
   EffectUnknown: "Warning",
   NeedsReconciliation: "Warning",
   Reconciled: "Normal",

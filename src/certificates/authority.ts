@@ -21,6 +21,8 @@ export interface Authority {
    * be read nor written.
    */
   rotate(spread: string | undefined, signal?: AbortSignal): Promise<string>;
+  /** Keeps a copy of the Secret, and recreates a deleted Secret from it. Resolves with whether it exists now. */
+  preserve(signal?: AbortSignal): Promise<boolean>;
 }
 
 /** Where each part stands in the Secret. `ca.crt` is for everybody to trust, the keys are for us. */
@@ -69,8 +71,10 @@ export const makeAuthority = (deps: {
   lives: Lives;
   clock: Clock;
   log: Logger;
+  onRestored: (secret: SecretObject) => void;
 }): Authority => {
-  const { client, ref, names, lives, clock, log } = deps;
+  const { client, ref, names, lives, clock, log, onRestored } = deps;
+  let lastSeen: SecretObject | undefined;
 
   const sign = (authority: Pair): Promise<Pair> => {
     const wanted = validity(clock.wall(), lives.servingSeconds);
@@ -118,7 +122,10 @@ export const makeAuthority = (deps: {
     const result = await (found === undefined
       ? client.create(secretKind, draft, signal)
       : client.update(secretKind, draft, signal));
-    if (result.outcome === "ok") return true;
+    if (result.outcome === "ok") {
+      lastSeen = result.object;
+      return true;
+    }
     if (result.outcome === "refused")
       throw new Error(
         `cannot write Secret ${ref.namespace}/${ref.name}: ${result.message}: see deploy/rbac for the Role`,
@@ -127,11 +134,30 @@ export const makeAuthority = (deps: {
     return false;
   };
 
+  /** A new CA would cut off every agent until its kubelet delivers the new bundle, so the old keys are put back. */
+  const readOrRestore = async (signal?: AbortSignal): Promise<SecretObject | undefined> => {
+    const read = await client.get(secretKind, ref, signal);
+    if (read.outcome === "found") lastSeen = read.object;
+    if (read.outcome === "found" || lastSeen === undefined) return lastSeen;
+    const { labels = {}, annotations = {} } = lastSeen.metadata;
+    const created = await client.create(
+      secretKind,
+      { ...lastSeen, metadata: { ...ref, labels, annotations } },
+      signal,
+    );
+    if (created.outcome === "exists") return readOrRestore(signal);
+    if (created.outcome !== "ok")
+      throw new Error(`cannot restore Secret ${ref.namespace}/${ref.name}: ${created.message}`);
+    log.warn({ secret: `${ref.namespace}/${ref.name}` }, "restored the deleted TLS Secret");
+    onRestored(created.object);
+    return created.object;
+  };
+
   return {
+    preserve: async (signal) => (await readOrRestore(signal)) !== undefined,
     async rotate(spread, signal) {
       for (let failures = 0; failures < 5; ) {
-        const read = await client.get(secretKind, ref, signal);
-        const found = read.outcome === "found" ? read.object : undefined;
+        const found = await readOrRestore(signal);
         const keys = readKeys(found);
         const spreadAll = spread !== undefined && spread === keys.trusted;
         const step = nextStep(keys, clock.wall(), { lives, names, spread: spreadAll });

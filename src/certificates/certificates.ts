@@ -1,9 +1,13 @@
 /** The leader's work on certificates: keep our own authority, or follow somebody else's, and publish it to whom it concerns. */
 import type { ControllerConfig } from "../api/config.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
-import { webhookName } from "../api/injection.ts";
-import { secretKind } from "../kube/kinds.ts";
-import type { KubeClient } from "../kube/types.ts";
+import { authorityKey, authorityMap, webhookName } from "../api/injection.ts";
+import { leaderLease } from "../api/names.ts";
+import type { EventRecorder } from "../kube/events.ts";
+import { configMapKind, leaseKind, secretKind } from "../kube/kinds.ts";
+import { makeReflector } from "../kube/reflector.ts";
+import { watchIn } from "../kube/scoped.ts";
+import type { KubeClient, Transport } from "../kube/types.ts";
 import { type CertificateSource, certificateFiles } from "../runtime/tls/certificate.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { makeAuthority } from "./authority.ts";
@@ -18,11 +22,15 @@ export interface Certificates {
   prepare(): Promise<void>;
   /** A FencedResource, or a pod that opted in, is in this namespace. */
   changed(namespace: string): void;
+  /** Every replica's part: restores the Secret if it is deleted, until `signal` is aborted. */
+  preserve(events: EventRecorder, signal: AbortSignal): Promise<void>;
   /** The leader's part, until `signal` is aborted. */
   run(signal: AbortSignal): Promise<void>;
 }
 
 const drainMs = 2_000;
+/** How often the Secret and the webhook's `caBundle` are checked for deletion. */
+const repairIntervalMs = 2_000;
 
 /** A kubernetes.io/tls Secret, read again every `pollMs`. */
 const certificateSecret = (
@@ -49,19 +57,34 @@ const certificateSecret = (
 export const makeCertificates = (
   deps: RuntimeDeps & {
     client: KubeClient;
-    config: Pick<ControllerConfig, "certificate" | "namespace">;
+    config: Pick<ControllerConfig, "certificate" | "namespace" | "watchNamespaces">;
+    transport: Transport;
     resources: { list(): readonly FencedResource[] };
   },
 ): Certificates => {
-  const { client, config, resources, clock, random, log } = deps;
+  const { client, transport, config, resources, clock, random, log } = deps;
   const { certificate } = config;
   const secret = "secret" in certificate ? certificate.secret : undefined;
   const managed = "secret" in certificate ? certificate.managed : undefined;
   const ref = { namespace: config.namespace, name: secret ?? "" };
+  let recorder: EventRecorder | undefined;
   const authority =
     managed === undefined
       ? undefined
-      : makeAuthority({ client, ref, names: managed.names, lives: managed, clock, log });
+      : makeAuthority({
+          client,
+          ref,
+          names: managed.names,
+          lives: managed,
+          clock,
+          log,
+          onRestored: ({ metadata: { uid } }) =>
+            recorder?.record({
+              regarding: { apiVersion: "v1", kind: "Secret", ...ref, uid },
+              reason: "SecretRestored",
+              note: "recreated the deleted Secret with the same keys; to replace the CA, remove its authority.key instead",
+            }),
+        });
   const pollMs = managed === undefined ? 60_000 : checkMs(managed);
   let trust: Trust | undefined;
 
@@ -77,13 +100,59 @@ export const makeCertificates = (
   const namespaces = (): Set<string> =>
     new Set([...heard, ...resources.list().map(({ metadata }) => metadata.namespace ?? "")]);
 
+  /** Repeats `step` until `signal` is aborted, and logs a recurring failure once. */
+  const repeat = async (
+    intervalMs: number,
+    signal: AbortSignal,
+    step: () => Promise<unknown>,
+  ): Promise<void> => {
+    let lastError: string | undefined;
+    while (!signal.aborted) {
+      try {
+        await step();
+        lastError = undefined;
+      } catch (error) {
+        const text = messageOf(error);
+        if (!signal.aborted && text !== lastError)
+          log.error({ error: text }, "certificate reconciliation failed");
+        lastError = text;
+      }
+      await clock.sleep(intervalMs, signal).catch(() => {});
+    }
+  };
+
+  const watchBundles = (published: Trust) =>
+    watchIn(config.watchNamespaces, (namespace) =>
+      makeReflector({
+        transport,
+        clock,
+        random,
+        log,
+        namespace,
+        kind: configMapKind,
+        fieldSelector: `metadata.name=${authorityMap}`,
+        onChange: ({ type, object: { metadata, data } }) =>
+          published.observed(metadata.namespace ?? "", type === "deleted" ? undefined : data?.[authorityKey]),
+      }),
+    );
+
   return {
     source:
       "secret" in certificate
         ? certificateSecret(client, ref, pollMs)
         : certificateFiles(certificate.certFile, certificate.keyFile),
     async prepare() {
-      await authority?.rotate(undefined);
+      if (authority === undefined) return;
+      if (!(await authority.preserve())) {
+        // A running replica may be about to restore the Secret.
+        const leader = await client.get(leaseKind, { namespace: config.namespace, name: leaderLease });
+        if (leader.outcome === "found") await clock.sleep(2 * repairIntervalMs);
+      }
+      await authority.rotate(undefined);
+    },
+    async preserve(events, signal) {
+      recorder = events;
+      if (authority !== undefined) await repeat(repairIntervalMs, signal, () => authority.preserve(signal));
     },
     changed(namespace) {
       heard.add(namespace);
@@ -95,20 +164,19 @@ export const makeCertificates = (
       const published = makeTrust({ client, webhook, namespaces, clock, random, log });
       trust = published;
       let spread: string | undefined;
-      let complaint: string | undefined;
-      while (!signal.aborted) {
-        try {
-          const bundle = await (authority?.rotate(spread, signal) ?? foreign(signal));
+      let bundle: string | undefined;
+      let rotateAt = Number.NEGATIVE_INFINITY;
+      await Promise.all([
+        watchBundles(published).start(signal),
+        repeat(Math.min(pollMs, repairIntervalMs), signal, async () => {
+          const now = clock.mono();
+          if (now >= rotateAt) {
+            bundle = await (authority?.rotate(spread, signal) ?? foreign(signal));
+            rotateAt = now + pollMs;
+          }
           if (bundle !== undefined) spread = (await published.publish(bundle, signal)) ? bundle : undefined;
-          complaint = undefined;
-        } catch (error) {
-          const text = messageOf(error);
-          if (!signal.aborted && text !== complaint)
-            log.error({ error: text }, "certificates not looked after");
-          complaint = text;
-        }
-        await clock.sleep(pollMs, signal).catch(() => {});
-      }
+        }),
+      ]);
       trust = undefined;
       const bound = new AbortController();
       const cancel = clock.timer(drainMs, () => bound.abort());

@@ -10,10 +10,12 @@ export interface Trust {
   publish(bundle: string, signal: AbortSignal): Promise<boolean>;
   /** A FencedResource appeared in a namespace: it must not wait for the next look. */
   changed(namespace: string): void;
+  /** A watch shows this bundle in the ConfigMap of a namespace; undefined if it was deleted. */
+  observed(namespace: string, found: string | undefined): void;
   drain(signal: AbortSignal): Promise<void>;
 }
 
-/** What others changed is put right after this long, in milliseconds. */
+/** Resync interval, in case the watch is not permitted. */
 const againMs = 600_000;
 
 export const makeTrust = (
@@ -95,6 +97,9 @@ export const makeTrust = (
     },
     changed(namespace) {
       if (bundle !== undefined && written.get(namespace) !== bundle) queue.add(namespace);
+    },
+    observed(namespace, found) {
+      if (found !== bundle) queue.add(namespace);
     },
     drain: (signal) => queue.drain(signal),
   };

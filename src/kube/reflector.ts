@@ -40,6 +40,7 @@ export interface ReflectorOptions<T extends KubeObject> extends RuntimeDeps {
   /** Left out: all namespaces. */
   namespace?: string | undefined;
   labelSelector?: string | undefined;
+  fieldSelector?: string | undefined;
   /** Called in order, one by one, never twice for the same state. What it throws is counted and logged. */
   onChange?: (change: Change<T>) => void | Promise<void>;
   /**
@@ -102,7 +103,7 @@ const keyOf = ({ namespace, name }: Ref): string => (namespace === undefined ? n
 
 export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>): Reflector<T> => {
   const { transport, kind, clock, random, log } = options;
-  const { namespace, labelSelector } = options;
+  const { namespace, labelSelector, fieldSelector } = options;
   const path = pathOf(kind, namespace);
   const resource = kind.plural;
   const cache = makeObjectCache<T>();
@@ -167,7 +168,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   const send = async (query: Record<string, string | number | undefined>, signal: AbortSignal) => {
     const request = {
       method: "GET" as const,
-      path: path + queryOf({ labelSelector, ...query }),
+      path: path + queryOf({ labelSelector, fieldSelector, ...query }),
       verb: "list",
       resource,
     };
@@ -272,6 +273,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
         path +
         queryOf({
           labelSelector,
+          fieldSelector,
           watch: true,
           allowWatchBookmarks: true,
           resourceVersion: from,

@@ -16,6 +16,7 @@ export const eventMeaning: Readonly<Record<EventReason, string>> = {
   TokenFloorRaised: "something went back in time, or was gone: tokens go on above all that is known",
   GuaranteeChanged: "the guarantee is another one, or a guard that stood open was repaired",
   Waiting: "whom or what a pod waits for",
+  SecretRestored: "the controller's TLS Secret was deleted and has been recreated with the same keys",
   InjectionRefused: "a pod was refused: correct what the message names",
   EffectUnknown: "one more effect outside of which nobody knows what became: see `fenceline effects list`",
   NeedsReconciliation:

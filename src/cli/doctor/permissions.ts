@@ -32,7 +32,7 @@ export const servedRights = rightsOf([
   ["", ["limitranges"], ["list", "watch"]],
   ["", ["pods"], ["get", "list", "watch"]],
   ["batch", ["jobs"], ["get", "list", "watch", "create", "patch"]],
-  ["", ["configmaps"], ["get", "patch"], authorityMap],
+  ["", ["configmaps"], ["get", "list", "watch", "patch"], authorityMap],
   ["", ["configmaps"], ["create"]],
 ]);
 

@@ -43,7 +43,7 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [fenceline-ca]
-    verbs: [get, patch]
+    verbs: [get, list, watch, patch]
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
