@@ -125,7 +125,14 @@ export const main = async (): Promise<void> => {
       // The terminal was closed.
       process.on("SIGHUP", endInOrder);
       const { runDev } = await import("./dev/command.ts");
-      await runDev(flags, { stdout: process.stdout, env, clock: systemClock, random: systemRandom, process });
+      await runDev(flags, {
+        stdout: process.stdout,
+        stderr: process.stderr,
+        env,
+        clock: systemClock,
+        random: systemRandom,
+        process,
+      });
     },
   });
   // What had begun before it failed would keep the process alive.

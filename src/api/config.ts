@@ -26,6 +26,18 @@ const address = (port: number) =>
 
 const path = z.string().min(1);
 
+/** Mounted database credentials: the URL, CA certificates to trust, and a client certificate. */
+export const databaseFiles = z
+  .strictObject({
+    urlFile: path,
+    caFile: path.optional(),
+    certFile: path.optional(),
+    keyFile: path.optional(),
+  })
+  .refine(({ certFile, keyFile }) => (certFile === undefined) === (keyFile === undefined), {
+    error: "a client certificate needs both certFile and keyFile",
+  });
+
 /** A quantity as people write it, read into a number. */
 const quantity = (read: (text: string) => number | undefined, error: string) =>
   z.string({ error }).transform((text, context) => {
@@ -105,7 +117,7 @@ export const controllerConfig = z.strictObject({
     ),
   database: z
     .union([
-      z.strictObject({ urlFile: path, caFile: path.optional() }),
+      databaseFiles,
       z.strictObject({
         secret: z.strictObject({ name: z.string().min(1).max(253), key: z.string().min(1).default("url") }),
       }),

@@ -1,6 +1,6 @@
 /** Configuration of `fenceline gateway`: one YAML file, strict like that of the controller. */
 import { z } from "zod";
-import { controllerConfig } from "./config.ts";
+import { controllerConfig, databaseFiles } from "./config.ts";
 import { customProfiles } from "./gateway-profile.ts";
 
 const path = z.string().min(1);
@@ -11,11 +11,9 @@ export const gatewayConfig = controllerConfig
     certificate: z
       .strictObject({ certFile: path, keyFile: path })
       .describe("Of the gateway: two PEM files, reloaded when they change."),
-    database: z
-      .strictObject({ urlFile: path, caFile: path.optional() })
-      .describe(
-        "Where the ledger is: files with the URL of a login that is a member of fenceline_worker, and with the certificates to trust. Read again every minute.",
-      ),
+    database: databaseFiles.describe(
+      "Where the ledger is: files with the URL of a login that is a member of fenceline_worker, and with the certificates to trust. Read again every minute.",
+    ),
     allowedUpstreams: z
       .array(
         z.string().regex(/^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/, {

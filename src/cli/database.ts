@@ -1,7 +1,7 @@
 /** The database that a command is about: by a file, or by the environment. */
 import { readFileSync } from "node:fs";
 import { type Database, openFirst } from "../postgres/database.ts";
-import { parseDatabaseUrl } from "../postgres/url.ts";
+import { type DatabaseAddress, parseDatabaseUrl } from "../postgres/url.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
 import { printable } from "./output/text.ts";
@@ -23,22 +23,24 @@ export const namedDatabases = ({ databaseUrlFile }: DatabaseFlags, env: CliDeps[
   ...[urlVariable, ...psqlVariables].map((name) => env[name]),
 ];
 
-/** Windows saves a text as UTF-16 as readily as UTF-8, and marks it. */
+const byteOrderMarks: Record<string, string> = { fffe: "utf-16le", feff: "utf-16be" };
+
+/** Reads UTF-8, or UTF-16 as Windows saves it. The path `-` is standard input. */
 export const fileText = (flag: string, path: string): string => {
   try {
-    const bytes = readFileSync(path);
-    return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf-16le" : "utf-8").decode(bytes);
+    const bytes = readFileSync(path === "-" ? 0 : path);
+    return new TextDecoder(byteOrderMarks[bytes.toString("hex", 0, 2)] ?? "utf-8").decode(bytes);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
     throw new CliError("usage", `cannot read ${flag} ${path}: ${code}: name a file that can be read`);
   }
 };
 
-export const withDatabase = async <T>(
+/** The addresses to try, in order. Every command reads its database URL through this function. */
+export const readAddresses = (
   { databaseUrlFile, caFile }: DatabaseFlags,
-  { env, clock, stderr }: CliDeps,
-  use: (database: Database) => Promise<T>,
-): Promise<T> => {
+  { env, stderr }: Pick<CliDeps, "env" | "stderr">,
+): DatabaseAddress[] => {
   const url =
     databaseUrlFile === undefined
       ? env[urlVariable] || (psqlVariables.some((name) => env[name]) ? "" : undefined)
@@ -55,7 +57,15 @@ export const withDatabase = async <T>(
   const parsed = parseDatabaseUrl(url, ca, env);
   if (!parsed.ok) throw new CliError("usage", parsed.message);
   for (const note of parsed.notes) stderr.write(`fenceline: ${printable(note)}\n`);
-  const database = await openFirst([parsed.address, ...parsed.others], clock);
+  return [parsed.address, ...parsed.others];
+};
+
+export const withDatabase = async <T>(
+  flags: DatabaseFlags,
+  deps: CliDeps,
+  use: (database: Database) => Promise<T>,
+): Promise<T> => {
+  const database = await openFirst(readAddresses(flags, deps), deps.clock);
   try {
     return await use(database);
   } finally {

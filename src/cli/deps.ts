@@ -15,6 +15,8 @@ export const devDefaults = { port: "0", lease: "15" };
 export interface DevFlags {
   profiles?: string;
   file?: readonly string[];
+  recursive?: boolean;
+  namespace?: string;
   keep?: string;
   port: string;
   lease: string;

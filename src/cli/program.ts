@@ -64,7 +64,8 @@ const addDev = (program: Command, deps: CliDeps): void => {
   const dev = program
     .command("dev")
     .description("Fenceline on this machine, in memory: to try it and to develop against, not for production")
-    .option("-f, --file <file...>", "manifests to apply; what is not declared is made on first use")
+    .option("-f, --file <file...>", "manifests to apply: files, directories, or - for standard input")
+    .option("-R, --recursive", "also read the subdirectories of -f")
     .option("--keep <folder>", "keep the state there, and go on with it")
     .addOption(new Option("--port <port>", "of the coordinator").default(devDefaults.port, "a free one"))
     .option("--lease <seconds>", "of resources that are made on first use", devDefaults.lease)
@@ -75,7 +76,8 @@ const addDev = (program: Command, deps: CliDeps): void => {
     .allowExcessArguments()
     .action((flags: DevFlags, self: Command) => {
       const [word] = self.args;
-      if (word === undefined) return deps.dev(flags);
+      const { namespace } = self.optsWithGlobals<DevFlags>();
+      if (word === undefined) return deps.dev({ ...flags, ...(namespace !== undefined && { namespace }) });
       throw new CliError(
         "usage",
         `there is no fenceline dev ${word}: see fenceline dev --help; manifests are named by -f`,

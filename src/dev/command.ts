@@ -1,29 +1,29 @@
 /** `fenceline dev`: what it takes from its flags, and what it says while it runs. */
-import { readFileSync, rmdirSync } from "node:fs";
+import { rmdirSync } from "node:fs";
 import path from "node:path";
 import { readProfiles } from "../server/config.ts";
 import { paths } from "../api/http.ts";
 import { devDefaults, type DevFlags, type Out } from "../cli/deps.ts";
 import { CliError } from "../cli/errors.ts";
 import { columns, type Paint, paintFor, printable } from "../cli/output/text.ts";
+import { messageOf } from "../core/message.ts";
 import { keyOf } from "../kube/leases.ts";
 import { shellWord } from "../postgres/sql.ts";
-import { isNearby, parseDatabaseUrl } from "../postgres/url.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { devFolder, findDev } from "../runtime/dev-server.ts";
 import type { ProcessLike } from "../runtime/lifecycle.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import { type FolderClaim, claimFolder } from "./claim.ts";
-import { borrowDatabase } from "./database.ts";
+import { prepareDatabase, resolveDatabase } from "./database.ts";
 import { readManifests } from "./manifests.ts";
 import { type Postgres, startPostgres } from "./postgres.ts";
 import { machineFolders } from "./programs.ts";
 import { type Dev, type DevEvent, runServer } from "./server.ts";
-import { messageOf } from "../core/message.ts";
 
 export interface DevDeps {
   env: Readonly<Record<string, string | undefined>>;
   stdout: Out;
+  stderr: Out;
   clock: Clock;
   random: Random;
   process: ProcessLike & { readonly pid: number; cwd(): string };
@@ -35,26 +35,9 @@ const wholeNumber = (flag: string, text: string, least: number, most: number): n
   throw new CliError("usage", `${flag} ${text}: give a whole number from ${least} to ${most}`);
 };
 
-/** The URL in a file; what cannot be one is refused before anything starts. */
-const readUrl = (file: string): string => {
-  let text: string;
-  try {
-    text = readFileSync(file, "utf8").trim();
-  } catch (error) {
-    const why = messageOf(error);
-    throw new CliError("usage", `--database-url-file: ${why}`);
-  }
-  const parsed = parseDatabaseUrl(text);
-  if (!parsed.ok) throw new CliError("usage", `--database-url-file ${file}: ${parsed.message}`);
-  // As with psql: a server on this machine needs no TLS unless the URL asks for it.
-  if (!isNearby(parsed.address.host) || /\bsslmode\b/.test(text)) return text;
-  const joint = !/^postgres(ql)?:/.test(text) ? " " : text.includes("?") ? "&" : "?";
-  return `${text}${joint}sslmode=disable`;
-};
-
-const manifestsOf = (files: readonly string[], say: (text: string) => void) =>
-  files.flatMap((file) => {
-    const { taken, left } = readManifests(file);
+const manifestsOf = (flags: DevFlags, say: (text: string) => void) =>
+  (flags.file ?? []).flatMap((file) => {
+    const { taken, left } = readManifests(file, flags);
     if (left.length > 0) say(`${file}: left out, as there are no pods here: ${left.join(", ")}\n`);
     return taken;
   });
@@ -88,7 +71,11 @@ const banner = (
       const [namespace = "", of = ""] = name.split("/");
       return [`gateway to ${name}`, `${dev.server}${paths.resource(namespace, of)}/proxy`];
     }),
-    ["database", dev.databaseUrlFile ?? "none: the scratch boundary stands in"],
+    ...(dev.databases?.map((where) => [
+      "database",
+      `${where} (guards added here ${keep === undefined ? "are removed on exit" : "stay, because of --keep"})`,
+    ]) ?? [["database", "none: the scratch boundary stands in"]]),
+    ...(dev.databaseUrlFile === undefined ? [] : [["database URL", dev.databaseUrlFile]]),
     ...(postgres === undefined ? [] : [["PostgreSQL", postgres.name]]),
     ["files", folder],
   ];
@@ -100,7 +87,7 @@ const banner = (
         : "YOUR-WORKER";
     return `${command} exec --resource ${resource} --label ${name} -- ${worker}`;
   };
-  const table = shellWord(`create table ${resource.split("/")[1]} (id int primary key, packed_by text)`);
+  const table = shellWord(`create table "${resource.split("/")[1]}" (id int primary key, packed_by text)`);
   const commands = [
     ...(elsewhere ? [`export FENCELINE_DEV=${shellWord(folder)}`] : []),
     ...(namesCluster ? ["unset KUBECONFIG   # it names a cluster"] : []),
@@ -175,11 +162,11 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
     throw new CliError("usage", "there is no HOME: name a folder for its files by FENCELINE_DEV");
   const say = (text: string): void => void stdout.write(text);
   const line = (value: object): void => say(`${JSON.stringify(value)}\n`);
-  const manifests = manifestsOf(flags.file ?? [], json ? () => {} : say);
+  const manifests = manifestsOf(flags, json ? () => {} : say);
   const profiles = await readProfiles(flags.profiles).catch((error: unknown) => {
     throw new CliError("usage", `--profiles: ${messageOf(error)}`);
   });
-  let database = databaseUrlFile === undefined ? undefined : readUrl(databaseUrlFile);
+  let database = databaseUrlFile === undefined ? undefined : await resolveDatabase(databaseUrlFile, deps);
 
   const claim = await claimOrShow(flags, folder, deps);
   if (claim === undefined) return;
@@ -198,14 +185,6 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
     removeEmpty(folder);
   });
   try {
-    if (database !== undefined && keep === undefined) {
-      const borrowed = await borrowDatabase(database, clock);
-      begun.defer(() => borrowed.giveBack());
-      if (borrowed.guardedBefore && !json)
-        say(
-          "The database has a guard already. What another cluster guards there, or a fenceline dev that was killed, this one cannot: fenceline guard remove --all takes it away.\n\n",
-        );
-    }
     const [folders, from] = [machineFolders(env["PATH"]), [process.cwd(), import.meta.dirname]];
     const postgres =
       flags.postgres === true
@@ -213,7 +192,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
         : undefined;
     if (postgres !== undefined) {
       begun.defer(() => postgres.stop());
-      database = postgres.url;
+      database = await prepareDatabase(postgres, clock);
     }
     interrupted.signal.throwIfAborted();
     const options = {

@@ -1,43 +1,127 @@
+/** The default database of `fenceline dev`: the user's own, or the server that `--postgres` starts. */
+import path from "node:path";
 import { z } from "zod";
-import { openDatabase } from "../postgres/database.ts";
-import { DatabaseError } from "../postgres/errors.ts";
-import { removeSchema } from "../postgres/schema.ts";
-import { parseDatabaseUrl } from "../postgres/url.ts";
+import type { DatabaseLogin } from "../api/database-login.ts";
+import { readAddresses } from "../cli/database.ts";
+import type { CliDeps } from "../cli/deps.ts";
+import { CliError } from "../cli/errors.ts";
+import { type Database, openDatabase, openFirst } from "../postgres/database.ts";
+import { migrate } from "../postgres/schema.ts";
+import { sql } from "../postgres/sql.ts";
+import { type DatabaseAddress, parseLogin } from "../postgres/url.ts";
 import type { Clock } from "../runtime/clock.ts";
+import type { Postgres } from "./postgres.ts";
 
-export interface BorrowedDatabase {
-  /** A guard was there before: of a cluster, or of a process like this one that was killed. */
-  guardedBefore: boolean;
-  /** Takes away what was installed since; a guard that was there before stays. */
-  giveBack(): Promise<void>;
+export interface DevDatabase {
+  /** `host:port/database`. */
+  where: string;
+  /** For the controller and the gateway. */
+  login: DatabaseLogin;
+  /** For the user's programs. */
+  worker: DatabaseLogin;
+  /** Started by `--postgres`, so it needs no cleanup. */
+  embedded?: true;
 }
 
-const schemaThere = {
-  text: "select to_regnamespace('fenceline') is not null as there",
-  row: z.object({ there: z.boolean() }),
-};
-
-/** A developer's own database, which is to be as it was when `fenceline dev` has ended. Throws one line where it cannot be used. */
-export const borrowDatabase = async (url: string, clock: Clock): Promise<BorrowedDatabase> => {
-  const parsed = parseDatabaseUrl(url);
+/** Runs `use` on connections that are closed afterwards. */
+export const withLogin = async <T>(
+  login: DatabaseLogin,
+  clock: Clock,
+  use: (database: Database, address: DatabaseAddress) => Promise<T>,
+): Promise<T> => {
+  const parsed = parseLogin(login);
   if (!parsed.ok) throw new Error(parsed.message);
   const database = openDatabase(parsed.address, clock);
   try {
-    const [found] = await database.run(schemaThere);
-    const guardedBefore = found?.there === true;
-    return {
-      guardedBefore,
-      async giveBack() {
-        try {
-          if (!guardedBefore) await removeSchema(database);
-        } finally {
-          await database.end();
-        }
-      },
-    };
-  } catch (error) {
+    return await use(database, parsed.address);
+  } finally {
     await database.end();
-    if (!(error instanceof DatabaseError)) throw error;
-    throw new Error(`${database.where}: ${error.message}`, { cause: error });
   }
 };
+
+const toLogin = ({
+  user,
+  password,
+  host,
+  port,
+  database,
+  sslmode,
+  ca,
+  certificate,
+}: DatabaseAddress): DatabaseLogin => {
+  const credentials = (password === "" ? [user] : [user, password]).map(encodeURIComponent).join(":");
+  const server = `${host.includes(":") ? `[${host}]` : host}:${port}`;
+  return {
+    url: `postgres://${credentials}@${server}/${encodeURIComponent(database)}?sslmode=${sslmode}`,
+    ca,
+    certificate,
+  };
+};
+
+/** Reads `--database-url-file` as every command does, and settles on the host and TLS mode that work. */
+export const resolveDatabase = async (
+  databaseUrlFile: string,
+  deps: Pick<CliDeps, "env" | "clock" | "stderr">,
+): Promise<DevDatabase> => {
+  const addresses = readAddresses({ databaseUrlFile }, deps);
+  if (addresses.some(({ host, options }) => host.startsWith("/") || Boolean(options)))
+    throw new CliError(
+      "usage",
+      `--database-url-file ${databaseUrlFile}: the controller connects over TCP without session options: name a host such as localhost, and remove options (PGOPTIONS)`,
+    );
+  const database = await openFirst(addresses, deps.clock);
+  await database.end();
+  const login = toLogin(database.address);
+  return { where: database.where, login, worker: login };
+};
+
+/** Creates the role `developer`. The guard cannot terminate a superuser's session, so a stalled one would block takeovers. */
+export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDatabase> =>
+  withLogin({ url }, clock, async (database, address) => {
+    await migrate(database);
+    const text = sql`do $do$ begin
+      if to_regrole('developer') is not null then return; end if;
+      create role developer login createdb createrole password ${address.password};
+      alter database postgres owner to developer;
+      grant fenceline_owner, fenceline_admin to developer;
+      -- Data kept by a version that handed out the superuser belongs to that role.
+      if exists (select from pg_tables where schemaname not in ('pg_catalog', 'information_schema', 'fenceline')) then
+        grant postgres to developer;
+      end if;
+    end $do$`;
+    await database.run({ text, row: z.unknown() });
+    return {
+      where: database.where,
+      login: { url },
+      worker: toLogin({ ...address, user: "developer" }),
+      embedded: true,
+    };
+  });
+
+/** Paths and contents of `urlFile` and of the certificate files that its URL names. */
+export const renderLoginFiles = (
+  { url, ca, certificate }: DatabaseLogin,
+  urlFile: string,
+): [string, string][] => {
+  const files = Object.entries({
+    sslrootcert: ca,
+    sslcert: certificate?.cert,
+    sslkey: certificate?.key,
+  }).flatMap(([name, text]) =>
+    text === undefined
+      ? []
+      : [{ name, text, file: path.join(path.dirname(urlFile), `database-${name}.pem`) }],
+  );
+  const query = files.map(({ name, file }) => `&${name}=${encodeURIComponent(file)}`).join("");
+  return [...files.map(({ file, text }): [string, string] => [file, text]), [urlFile, url + query]];
+};
+
+/** The `stringData` of a Secret for this login. */
+export const renderLoginSecret = (
+  { url, ca, certificate }: DatabaseLogin,
+  key: string,
+): Record<string, string> => ({
+  [key]: url,
+  ...(ca !== undefined && { "ca.crt": ca }),
+  ...(certificate !== undefined && { "tls.crt": certificate.cert, "tls.key": certificate.key }),
+});

@@ -2,6 +2,7 @@
  * Effects of the gateway in `fenceline dev`: kept in its database, else in memory behind the scratch boundary. The gateway
  * itself is loaded only where a manifest names a service.
  */
+import type { DatabaseLogin } from "../api/database-login.ts";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { problem } from "../api/problem.ts";
 import type { Boundary } from "../boundary/port.ts";
@@ -16,7 +17,7 @@ import { makePostgresLedger } from "../ledger/postgres.ts";
 import { effectRecord } from "../ledger/record.ts";
 import { openDatabase } from "../postgres/database.ts";
 import { migrate } from "../postgres/schema.ts";
-import { parseDatabaseUrl } from "../postgres/url.ts";
+import { parseLogin } from "../postgres/url.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import type { HttpsApp } from "../runtime/http/server.ts";
 import type { Scratch } from "./scratch.ts";
@@ -32,8 +33,7 @@ export interface DevEffects {
 }
 
 export interface DevEffectsOptions {
-  /** URL of a PostgreSQL. */
-  database: string | undefined;
+  database: DatabaseLogin | undefined;
   /** By `namespace/name`: what manifests put behind the gateway. */
   services: ReadonlyMap<string, GatewaySpec>;
   profiles: CustomProfiles;
@@ -56,7 +56,7 @@ const openLedger = async ({
       ledger: makeMemoryLedger(clock, (resource, token) => scratch.enter(resource, token)),
       end: () => Promise.resolve(),
     };
-  const parsed = parseDatabaseUrl(database);
+  const parsed = parseLogin(database);
   if (!parsed.ok) throw new Error(parsed.message);
   const opened = openDatabase(parsed.address, clock);
   try {

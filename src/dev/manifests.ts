@@ -1,8 +1,11 @@
-/** Manifests that are applied to a cluster, applied to `fenceline dev`: what has no place there is left out. */
-import { readFileSync } from "node:fs";
-import { parseAllDocuments } from "yaml";
+/** Reads manifests as `kubectl apply -f` does, and selects the kinds that `fenceline dev` serves. */
+import { readdirSync, statSync } from "node:fs";
+import path from "node:path";
+import { parseAllDocuments, type Tags } from "yaml";
 import { z } from "zod";
 import { apiVersion as ownVersion, group } from "../api/names.ts";
+import { nameText, namespaceText } from "../api/text.ts";
+import { fileText } from "../cli/database.ts";
 import { CliError } from "../cli/errors.ts";
 import { messageOf } from "../core/message.ts";
 
@@ -14,57 +17,130 @@ export interface Manifest {
 
 export interface Manifests {
   taken: Manifest[];
-  /** Kinds that were left out, each once. */
+  /** Kinds that were skipped, each once. */
   left: string[];
 }
 
-const named = z.object({
-  metadata: z.looseObject({ name: z.string(), namespace: z.string().default("default") }),
+const ignored = (names: string) =>
+  Object.fromEntries(names.split(" ").map((name) => [name, z.unknown().optional()]));
+
+const common = z.strictObject({
+  ...ignored("apiVersion kind"),
+  metadata: z.strictObject({
+    name: nameText,
+    namespace: namespaceText.or(z.literal("")).optional(),
+    ...ignored("labels annotations finalizers ownerReferences generateName managedFields selfLink uid"),
+    ...ignored("resourceVersion generation creationTimestamp deletionTimestamp deletionGracePeriodSeconds"),
+  }),
+});
+const customResource = common.extend({
+  spec: z.unknown().optional(),
+  status: z
+    .unknown()
+    .optional()
+    .transform(() => undefined),
+});
+const wrappedBase64 = z
+  .string()
+  .transform((text) => text.replaceAll(/[\r\n]/g, ""))
+  .pipe(z.base64());
+const secret = common.extend({
+  type: z.string().optional(),
+  immutable: z.boolean().optional(),
+  data: z.record(z.string(), wrappedBase64).optional(),
+  stringData: z.record(z.string(), z.string()).optional(),
 });
 const object = z.looseObject({ apiVersion: z.string(), kind: z.string() });
-const list = z.object({ kind: z.literal("List"), items: z.array(z.unknown()) });
+const list = z.object({ items: z.array(z.looseObject({})) });
 
-const has = (apiVersion: string, kind: string): kind is Manifest["kind"] =>
+const isServed = (apiVersion: string, kind: string): kind is Manifest["kind"] =>
   ((kind === "FencedResource" || kind === "FencedTask") && apiVersion === ownVersion) ||
   (kind === "Secret" && apiVersion === "v1");
 
-/** The first field that is wrong, and why. */
-export const fieldError = ({ issues: [issue] }: z.ZodError): string => {
-  const field = issue?.path.join(".") || "a field";
-  const message = issue?.message ?? "not valid";
+/** Describes the first invalid field. An unknown field comes first, because it usually explains a missing one. */
+export const fieldError = ({ issues }: z.ZodError): string => {
+  const unknown = issues.find((issue) => issue.code === "unrecognized_keys");
+  if (unknown !== undefined) return `unknown field ${[...unknown.path, unknown.keys[0]].join(".")}`;
+  const field = issues[0]?.path.join(".") || "the document";
+  const message = issues[0]?.message ?? "not valid";
   return message.endsWith("received undefined") ? `${field} is missing, or misspelt` : `${field}: ${message}`;
 };
 
-/** Throws one line that names file and place. */
-export const readManifests = (file: string): Manifests => {
+/** The API server treats a null field as absent. */
+const dropNull = (_key: unknown, value: unknown): unknown => value ?? undefined;
+
+/** kubectl reads YAML 1.1 (`yes`, `<<`), but keeps dates and times as strings. */
+const withoutTimes = (tags: Tags): Tags =>
+  tags.filter((tag) => typeof tag === "string" || !(tag.format === "TIME" || tag.tag.endsWith(":timestamp")));
+
+const parseDocuments = (text: string): unknown[] => {
+  try {
+    // Concatenated JSON objects, as jq prints them, are not valid YAML.
+    return text.split(/(?<=\})\s*\n(?=\{)/).map((part): unknown => JSON.parse(part, dropNull));
+  } catch {
+    return parseAllDocuments(text.replaceAll(/\r\n?/g, "\n"), {
+      version: "1.1",
+      customTags: withoutTimes,
+    }).map((document): unknown => {
+      if (document.errors[0] !== undefined) throw document.errors[0];
+      return document.toJS({ reviver: dropNull });
+    });
+  }
+};
+
+const listFiles = (source: string, recursive: boolean): string[] => {
+  if (/^https?:\/\//.test(source))
+    throw new CliError(
+      "usage",
+      "fenceline dev does not download manifests: use curl URL | fenceline dev -f -",
+    );
+  if (statSync(source, { throwIfNoEntry: false })?.isDirectory() !== true) return [source];
+  return readdirSync(source, { recursive, withFileTypes: true })
+    .filter((entry) => !entry.isDirectory() && /\.(json|ya?ml)$/.test(entry.name))
+    .map(({ parentPath, name }) => path.join(parentPath, name))
+    .toSorted();
+};
+
+/**
+ * Reads a file, a directory, or standard input for `-`. `namespace` applies to objects that name none.
+ * @throws {CliError} naming the file and the field.
+ */
+export const readManifests = (
+  source: string,
+  { recursive = false, namespace = "default" }: { recursive?: boolean; namespace?: string } = {},
+): Manifests => {
   const taken: Manifest[] = [];
   const left = new Set<string>();
   const add = (value: unknown): void => {
-    const items = list.safeParse(value);
-    if (items.success) return items.data.items.forEach(add);
-    const { apiVersion, kind, ...rest } = object.parse(value);
-    if (apiVersion.startsWith(`${group}/`) && !has(apiVersion, kind))
+    const { apiVersion, kind, items } = object.parse(value);
+    if (kind.endsWith("List") && items !== undefined) {
+      const implied = kind === "List" ? {} : { apiVersion, kind: kind.replace(/List$/, "") };
+      for (const item of list.parse(value).items) add({ ...implied, ...item });
+    } else if (isServed(apiVersion, kind)) {
+      const { metadata, ...rest } = (kind === "Secret" ? secret : customResource).parse(value);
+      taken.push({
+        ...rest,
+        kind,
+        metadata: { name: metadata.name, namespace: metadata.namespace || namespace },
+      });
+    } else if (
+      kind !== "FencedSequence" &&
+      (apiVersion.startsWith(`${group}/`) || isServed(ownVersion, kind))
+    )
       throw new Error(
         `there is no ${kind} in ${apiVersion}: FencedResource and FencedTask are in ${ownVersion}`,
       );
-    if (has(apiVersion, kind)) taken.push({ ...rest, kind, metadata: named.parse(rest).metadata });
     else left.add(kind);
   };
-  try {
-    for (const document of parseAllDocuments(readFileSync(file, "utf8"))) {
-      if (document.errors[0] !== undefined) throw document.errors[0];
-      const value: unknown = document.toJS();
-      if (value !== null) add(value);
+  for (const file of listFiles(source, recursive)) {
+    const text = fileText("-f", file);
+    try {
+      for (const value of parseDocuments(text)) if (value !== undefined) add(value);
+    } catch (error) {
+      const why = error instanceof z.ZodError ? fieldError(error) : messageOf(error).split(/:?\n/)[0];
+      throw new CliError("usage", `${file === "-" ? "standard input" : file}: ${why}: correct the manifest`);
     }
-  } catch (error) {
-    if (error instanceof Error && "syscall" in error && "code" in error)
-      throw new CliError(
-        "usage",
-        `cannot read -f ${file}: ${String(error.code)}: name a file that can be read`,
-      );
-    const why = error instanceof z.ZodError ? fieldError(error) : messageOf(error).split("\n")[0];
-    throw new CliError("usage", `${file}: ${why}: give manifests as kubectl apply -f takes them`);
   }
-  if (taken.length + left.size === 0) throw new Error(`${file}: it has no manifest`);
+  if (taken.length + left.size === 0) throw new CliError("failed", `-f ${source}: no manifests found`);
   return { taken, left: [...left] };
 };

@@ -1,5 +1,6 @@
 /** FencedResources with the Secrets that they name, and FencedTasks: declared in files, or made when first asked for. */
 import { z } from "zod";
+import type { DatabaseLogin } from "../api/database-login.ts";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
 import { apiVersion, group } from "../api/names.ts";
@@ -9,6 +10,7 @@ import { fencedResourceKind, fencedTaskKind, namespaceKind, secretKind } from ".
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
+import { renderLoginSecret } from "./database.ts";
 import { fieldError, type Manifest } from "./manifests.ts";
 import { messageOf } from "../core/message.ts";
 
@@ -81,13 +83,21 @@ const askedAnnotation = `${group}/dev-asked`;
 /** A Secret of this label is ours: the URL in it is that of the present run. */
 const madeHere = { "app.kubernetes.io/managed-by": "fenceline-dev" };
 
+/** PostgreSQL truncates longer identifiers in the same way. */
+const maxTableNameLength = 63;
+
+const encode = (stringData: Record<string, string>): Record<string, string> =>
+  Object.fromEntries(
+    Object.entries(stringData).map(([key, text]) => [key, Buffer.from(text).toString("base64")]),
+  );
+
 export const makeDevResources = (deps: {
   client: KubeClient;
   clock: Clock;
   /** Of resources that nobody declared. */
   leaseSeconds: number;
-  /** URL of the database that is guarded; without one, the scratch boundary stands in for it. */
-  database: string | undefined;
+  /** Used wherever the manifests supply no Secret; without it, the scratch boundary is. */
+  database: DatabaseLogin | undefined;
   profiles?: CustomProfiles;
 }): DevResources => {
   const { client, clock, leaseSeconds, database } = deps;
@@ -97,20 +107,31 @@ export const makeDevResources = (deps: {
 
   const ensureLogin = async (namespace: string, { name, key }: { name: string; key: string }) => {
     if (database === undefined) return;
-    const data = { [key]: Buffer.from(database).toString("base64") };
+    const data = encode(renderLoginSecret(database, key));
     const found = await client.get(secretKind, { namespace, name });
     if (found.outcome === "absent") {
       const metadata = { namespace, name, labels: madeHere };
       check(await client.create(secretKind, { metadata, data }), `Secret ${name}`);
     } else if (found.object.metadata.labels?.["app.kubernetes.io/managed-by"] === "fenceline-dev")
-      check(await client.patch(secretKind, { namespace, name }, { data }), `Secret ${name}`);
+      check(
+        await client.patch(
+          secretKind,
+          { namespace, name },
+          { data: { "ca.crt": null, "tls.crt": null, "tls.key": null, ...data } },
+        ),
+        `Secret ${name}`,
+      );
   };
 
   /** Its boundary is a table of its own name. */
   const undeclared = ({ name }: ResourceName) => {
-    const login = { name: `${name}-db` };
+    const login = { name: "fenceline-dev-database" };
     const managed = database === undefined ? {} : { manage: true, adminSecretRef: login };
-    const postgresql = { secretRef: login, ...managed, tables: [{ name }] };
+    const postgresql = {
+      secretRef: login,
+      ...managed,
+      tables: [{ name: name.slice(0, maxTableNameLength) }],
+    };
     return { lease: { durationSeconds: leaseSeconds }, boundary: { type: "PostgreSQL", postgresql } };
   };
 
@@ -149,16 +170,12 @@ export const makeDevResources = (deps: {
       data = {},
       stringData = {},
     } = manifest as Manifest & Record<"data" | "stringData", Record<string, string> | undefined>;
-    const encoded = Object.entries(stringData).map(([key, text]) => [
-      key,
-      Buffer.from(text).toString("base64"),
-    ]);
-    const draft = { metadata, data: { ...data, ...Object.fromEntries(encoded) } };
+    const draft = { metadata, data: { ...data, ...encode(stringData) } };
     const found = await client.get(secretKind, metadata);
     check(
       found.outcome === "absent"
         ? await client.create(secretKind, draft)
-        : await client.patch(secretKind, metadata, { data: draft.data }),
+        : await client.update(secretKind, { ...found.object, data: draft.data }),
       `Secret ${metadata.namespace}/${metadata.name}`,
     );
   };

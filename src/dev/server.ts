@@ -11,6 +11,7 @@ import { leaderLease, systemNamespace } from "../api/names.ts";
 import { taskPath } from "../api/task-http.ts";
 import { wallTime } from "../core/time.ts";
 import { makeKubeClient } from "../kube/client.ts";
+import { clusterIdentity } from "../kube/cluster-identity.ts";
 import { fencedResourceKind, secretKind } from "../kube/kinds.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
@@ -20,6 +21,8 @@ import type { ProcessLike } from "../runtime/lifecycle.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import { serve, type Serving } from "../server/serve.ts";
 import { addKubeRoutes } from "./api-server.ts";
+import { listDatabaseUses, makeCleanup } from "./cleanup.ts";
+import { type DevDatabase, renderLoginFiles, renderLoginSecret } from "./database.ts";
 import { openDevEffects } from "./effects.ts";
 import { addFaults, type Faults } from "./faults.ts";
 import { openJournal } from "./journal.ts";
@@ -39,8 +42,8 @@ export interface DevServerOptions {
   leaseSeconds: number;
   /** Keeps its state there, and goes on with what is there. */
   keep?: string | undefined;
-  /** URL of a PostgreSQL whose tables are guarded. */
-  database?: string | undefined;
+  /** Guarded wherever the manifests supply no Secret. */
+  database?: DevDatabase | undefined;
   /** Applied before it serves. */
   manifests?: readonly Manifest[];
   profiles?: CustomProfiles;
@@ -155,7 +158,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     client,
     clock,
     leaseSeconds,
-    database: options.database,
+    database: options.database?.login,
     profiles: options.profiles ?? {},
   });
   for (const name of ["kube-system", systemNamespace, "default"]) await resources.ensureNamespace(name);
@@ -172,7 +175,21 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
       boundary.gateway === undefined ? [] : [[keyOf(metadata), boundary.gateway] as const],
     ),
   );
-  const { database } = options;
+  const own = options.database;
+  const database = own?.login;
+  const uses = await Promise.all(
+    items.map(({ metadata, spec }) => listDatabaseUses(client, metadata.namespace, spec.boundary)),
+  );
+  const databases = [...new Set([own, ...uses.flat()].flatMap((use) => use?.where ?? []))];
+  const cleanup = makeCleanup({
+    client,
+    clock,
+    issuer: await clusterIdentity(client),
+    exempt: (where) => options.keep !== undefined || (own?.embedded === true && where === own.where),
+  });
+  await using unlessServing = new AsyncDisposableStack();
+  unlessServing.defer(() => cleanup.restoreAll());
+  if (own !== undefined) await cleanup.record({ ...own, installs: true });
   const scratch = makeScratch();
   const effects = await openDevEffects({
     database,
@@ -186,11 +203,11 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   });
   // The marks of what is behind the gateway stand beside its ledger.
   const central = database === undefined || services.size === 0 ? undefined : databaseSecret;
-  if (central !== undefined)
+  if (database !== undefined && central !== undefined)
     await resources.apply({
       kind: "Secret",
       metadata: { namespace: systemNamespace, name: central },
-      stringData: { url: database },
+      stringData: renderLoginSecret(database, "url"),
     });
   const hasBoundary = async (resource: ResourceName): Promise<boolean> => {
     const resourceFound = await client.get(fencedResourceKind, resource);
@@ -228,7 +245,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
         },
         settled: () => effects.settled(),
         drivers: {
-          PostgreSQL: (real) => scratch.inPlaceOf(real),
+          PostgreSQL: (real) => scratch.inPlaceOf(cleanup.wrap(real)),
           Gateway: (real) => (central === undefined ? { driver: effects.boundary } : real),
         },
       },
@@ -246,14 +263,15 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     tokenFile: path.join(folder, "token"),
     kubeconfig: path.join(folder, "kubeconfig"),
     ...(options.database !== undefined && { databaseUrlFile: path.join(folder, "database-url") }),
+    ...(databases.length > 0 && { databases }),
   };
   const files: [string, string][] = [
     [found.caFile, ca],
     [found.tokenFile, token],
     [found.kubeconfig, kubeconfigOf(found.server, ca, token)],
-    ...(found.databaseUrlFile === undefined
+    ...(own === undefined || found.databaseUrlFile === undefined
       ? []
-      : [[found.databaseUrlFile, options.database ?? ""] satisfies [string, string]]),
+      : renderLoginFiles(own.worker, found.databaseUrlFile)),
     // The last one says that all of it is there.
     [devFile(folder), `${JSON.stringify(found, undefined, 2)}\n`],
   ];
@@ -268,6 +286,8 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     }
   })();
   serving.onStop("effects", 1_000, () => effects.close());
+  const onExit = unlessServing.move();
+  serving.onStop("databases", 60_000, () => onExit.disposeAsync());
   serving.onStop("files", 1_000, () => {
     ending.abort();
     for (const [file] of files) rmSync(file, { force: true });

@@ -1,14 +1,9 @@
 /** Logins of databases, out of Secrets. */
+import type { DatabaseLogin } from "../api/database-login.ts";
 import { systemAccount } from "../api/names.ts";
 import { KubeError } from "./errors.ts";
 import { secretKind } from "./kinds.ts";
 import type { KubeClient } from "./types.ts";
-
-export interface DatabaseLogin {
-  url: string;
-  /** Certificates to trust, PEM. */
-  ca: string | undefined;
-}
 
 export type CredentialResult =
   | { kind: "read"; login: DatabaseLogin; version: string }
@@ -51,9 +46,11 @@ export const readCredential = async (
     const url = text(key);
     if (url === undefined)
       return unready("SecretInvalid", `Secret ${namespace}/${name} has no key ${key}: put the URL there`);
+    const [cert, privateKey] = [text("tls.crt"), text("tls.key")];
+    const certificate = cert && privateKey ? { cert, key: privateKey } : undefined;
     return {
       kind: "read",
-      login: { url, ca: text(caKey) },
+      login: { url, ca: text(caKey), certificate },
       version: `${metadata.uid}/${metadata.resourceVersion}`,
     };
   } catch (error) {

@@ -2,7 +2,7 @@
 import { Pool, type PoolClient, type QueryResult } from "pg";
 import { z } from "zod";
 import type { Clock } from "../runtime/clock.ts";
-import { DatabaseError, databaseError } from "./errors.ts";
+import { DatabaseError, databaseError, readOnlyMessage } from "./errors.ts";
 import { makeLimiter } from "../runtime/limiter.ts";
 import type { Statement } from "./sql.ts";
 import type { DatabaseAddress } from "./url.ts";
@@ -14,6 +14,8 @@ export interface RunOptions {
   lockMs?: number;
   /** May use the connection that is kept for ending those who block the others. */
   urgent?: boolean;
+  /** Makes `run` fail with SQLSTATE 25006 on a read-only connection, even if the statement only reads. */
+  requireWritable?: boolean;
   signal?: AbortSignal | undefined;
 }
 
@@ -29,15 +31,24 @@ export interface Database {
   query(text: string, values: unknown[]): Promise<{ rows: Record<string, unknown>[] }>;
   /** Several statements, with transactions as they say. The connection is not used again. Throws {@link DatabaseError}. */
   session<T>(use: (session: Session) => Promise<T>, options?: RunOptions): Promise<T>;
+  /** Increases whenever a failure retires the pooled connections. */
+  generation(): number;
   end(): Promise<void>;
 }
 
 const ignore = () => undefined;
 
-const connectionsMost = 4;
+const maxConnections = 4;
 const idleMs = 60_000;
 const connectMs = 5_000;
-const patienceMs = 10_000;
+const defaultTimeoutMs = 10_000;
+
+/** Bounds the time until a changed DNS record takes effect while the old server still accepts writes. */
+const maxLifetimeSeconds = 300;
+
+/** A session stays read-only, or on its standby, after the address leads to a writable server again. */
+const isConnectionFault = ({ kind, sqlstate }: DatabaseError): boolean =>
+  kind !== "refused" || sqlstate === "25006" || sqlstate === "55000";
 
 const tlsOf = ({ sslmode, ca, certificate }: DatabaseAddress) => {
   if (sslmode === "disable") return false;
@@ -58,13 +69,16 @@ const rowsOf = (result: unknown): Record<string, unknown>[] => {
   return results.flatMap(({ rows }) => rows);
 };
 
+export const describeAddress = ({ host, port, database }: DatabaseAddress): string =>
+  `${host}:${port}/${database}`;
+
 /** `connections`: how many it has at most, one of them for what is urgent. */
 export const openDatabase = (
   address: DatabaseAddress,
   clock: Pick<Clock, "timer">,
-  connections = connectionsMost,
+  connections = maxConnections,
 ): Database => {
-  const where = `${address.host}:${address.port}/${address.database}`;
+  const where = describeAddress(address);
   const pool = new Pool({
     host: address.host,
     port: address.port,
@@ -81,6 +95,7 @@ export const openDatabase = (
     max: connections,
     idleTimeoutMillis: idleMs,
     connectionTimeoutMillis: address.connectMs ?? connectMs,
+    maxLifetimeSeconds,
     allowExitOnIdle: true,
   });
   // An idle connection that breaks is replaced by the next statement.
@@ -89,10 +104,22 @@ export const openDatabase = (
   pool.on("connect", (client) => client.on("error", ignore));
   const ordinary = makeLimiter(connections - 1);
 
+  // One faulty connection retires all: finding the others by their own timeouts would multiply the recovery time.
+  let generation = 0;
+  const generations = new WeakMap<PoolClient, number>();
+  const connect = async (): Promise<PoolClient> => {
+    for (;;) {
+      const client = await pool.connect();
+      if (!generations.has(client)) generations.set(client, generation);
+      if (generations.get(client) === generation) return client;
+      client.release(true);
+    }
+  };
+
   /** Runs with a connection and a bound. `sent` says whether anything can have reached the server. */
   const within = async <T>(
     use: (client: PoolClient) => Promise<T>,
-    { withinMs = patienceMs, urgent = false, signal }: RunOptions,
+    { withinMs = defaultTimeoutMs, urgent = false, signal }: RunOptions,
     keep: boolean,
   ): Promise<T> => {
     signal?.throwIfAborted();
@@ -114,7 +141,7 @@ export const openDatabase = (
     ended.addEventListener("abort", abort, { once: true });
     try {
       if (!urgent) give = await ordinary.take(ended);
-      const connecting = pool.connect();
+      const connecting = connect();
       // One that arrives after its time is not left lying about.
       connecting.then(
         (arrived) => ended.aborted && client === undefined && arrived.release(true),
@@ -127,9 +154,10 @@ export const openDatabase = (
       return result;
     } catch (error) {
       if (signal?.aborted && error === signal.reason) throw error;
-      const known = databaseError(error, where, sent);
+      const known = databaseError(error, where, sent, address.password);
+      if (isConnectionFault(known)) generation += 1;
       // The server answered and the transaction is over: the connection can go on.
-      sound = keep && known.kind === "refused";
+      sound = keep && !isConnectionFault(known);
       throw known;
     } finally {
       cancel();
@@ -146,11 +174,15 @@ export const openDatabase = (
       const rows = await within(
         async (client) => {
           try {
-            return rowsOf(
-              await client.query(`begin isolation level read committed; ${lock} ${text}; commit`),
+            const check = options.requireWritable ? "show transaction_read_only;" : "";
+            const all = rowsOf(
+              await client.query(`begin isolation level read committed; ${check}${lock} ${text}; commit`),
             );
+            if (options.requireWritable && all.shift()?.["transaction_read_only"] === "on")
+              throw new DatabaseError("refused", `${where}: ${readOnlyMessage} (SQLSTATE 25006)`, "25006");
+            return all;
           } catch (error) {
-            if (databaseError(error, where, true).kind === "refused") await client.query("rollback");
+            if (!isConnectionFault(databaseError(error, where, true))) await client.query("rollback");
             throw error;
           }
         },
@@ -169,6 +201,7 @@ export const openDatabase = (
       within((client) => client.query<Record<string, unknown>>(text, values), {}, true),
     session: (use, options = {}) =>
       within((client) => use(async (text) => rowsOf(await client.query(text))), options, false),
+    generation: () => generation,
     end: () => pool.end(),
   };
 };
@@ -182,19 +215,19 @@ const takesWrites: Statement<{ writable: boolean }> = {
 export const openFirst = async (
   addresses: readonly DatabaseAddress[],
   clock: Pick<Clock, "timer">,
-): Promise<Database> => {
+): Promise<Database & { address: DatabaseAddress }> => {
   const failures: DatabaseError[] = [];
   for (const [index, address] of addresses.entries()) {
     const database = openDatabase(address, clock);
     const failure = await database
-      .run(takesWrites, { withinMs: (address.connectMs ?? connectMs) + patienceMs })
+      .run(takesWrites, { withinMs: (address.connectMs ?? connectMs) + defaultTimeoutMs })
       .then(([row]) =>
         row?.writable
           ? undefined
           : new DatabaseError("unreachable", `${database.where}: it is a standby: name the primary`),
       )
       .catch((error: unknown) => databaseError(error, database.where, false));
-    if (failure === undefined) return database;
+    if (failure === undefined) return { ...database, address };
     failures.push(failure);
     await database.end();
     const next = addresses[index + 1];

@@ -1,11 +1,11 @@
 /**
- * What can go wrong with a database. The driver's own words are never passed on: they may hold what a tenant wrote.
+ * Database failures. Messages reach conditions, events and logs, so they never contain the password or row data.
  *
- * | kind | means |
+ * | kind | meaning |
  * | --- | --- |
- * | unreachable | nothing was sent, or the server said "not now": surely not applied |
- * | refused | the server said no, with `sqlstate`; the transaction is rolled back |
- * | unknown | the connection or the patience ended before an answer: it may have been applied |
+ * | unreachable | nothing was sent: certainly not applied |
+ * | refused | the server returned `sqlstate` and rolled the transaction back |
+ * | unknown | the connection ended or timed out before the response: possibly applied |
  */
 export type DatabaseErrorKind = "unreachable" | "refused" | "unknown";
 
@@ -22,8 +22,9 @@ export class DatabaseError extends Error {
     message: string,
     sqlstate?: string,
     detail: Readonly<Record<string, unknown>> = {},
+    options?: ErrorOptions,
   ) {
-    super(message);
+    super(message, options);
     this.name = "DatabaseError";
     this.kind = kind;
     this.sqlstate = sqlstate;
@@ -31,52 +32,50 @@ export class DatabaseError extends Error {
   }
 }
 
-/** SQLSTATEs, and what a person can do about each. */
+export const readOnlyMessage = "the server is a standby or is read-only: connect to the primary";
+
+/** SQLSTATEs for which we can say more than the server's own message. */
 const known: Record<string, string> = {
-  "28P01": "the password is refused",
-  "28000": "the login is refused: see pg_hba.conf and the role's LOGIN",
-  "3D000": "there is no such database",
+  "28P01": "password authentication failed",
+  "3D000": "the database does not exist",
   "3F000": "the schema fenceline is missing: run fenceline guard install",
   "42P01": "the schema fenceline is missing or older: run fenceline guard install",
   "42883": "the schema fenceline is missing or older: run fenceline guard install",
   "42P06":
     "a schema fenceline that another role owns is in the way: rename it or drop it first, or, if it is a guard, install as the role that restored it",
-  "42501": "this login may not do that: grant it the role that docs/guides/postgresql.md names",
+  "42501": "permission denied: grant the database role that docs/guides/postgresql.md names",
   "42704": "a role of the guard is missing on this server: run fenceline guard install",
   "42809":
     "only an ordinary table that is no part of another, or the root of a partitioned one, can be guarded",
-  "55000": "the table is guarded for another resource already: name that one, or remove its guard first",
-  "25006": "the server is a standby or read only: use the primary",
-  "53300": "it has no connection left",
-  "57P01": "the session was ended by an administrator",
-  "57P03": "it is starting or stopping",
-  "55P03": "a lock was not given in time",
-  "57014": "the statement was cancelled",
-  "40001": "other transactions got in between: try again",
-  "40P01": "other transactions got in between: try again",
-  "08P01": "the pooler or server refused the connection",
+  "25006": readOnlyMessage,
+  "40001": "serialization failure; retry the transaction",
+  "40P01": "deadlock detected; retry the transaction",
 };
 
-/** Classes that say "not now": connection, resources, operator, system. */
-const passing = /^(08|53|57P0[123]|58)/;
+/** Transient classes: connection, resources, operator intervention, system. */
+const transient = /^(08|53|57P0[123]|58)/;
+/** Data exceptions, syntax errors and exceptions raised by an application's triggers can quote values. */
+const mayQuoteData = /^(22|42601|P0)/;
+
+const untrusted = "its certificate is not trusted: provide its CA";
 
 const network: Record<string, string> = {
-  ECONNREFUSED: "nothing listens there",
-  ENOENT: "nothing listens there",
-  EACCES: "this user may not open its socket",
-  ENOTFOUND: "the host name is not known",
-  EAI_AGAIN: "the host name is not known now",
-  EHOSTUNREACH: "there is no way to the host",
-  ENETUNREACH: "there is no way to the host",
-  ETIMEDOUT: "no answer",
-  ECONNRESET: "the connection was cut",
-  EPIPE: "the connection was cut",
-  SELF_SIGNED_CERT_IN_CHAIN: "its certificate is not trusted: give its CA",
-  DEPTH_ZERO_SELF_SIGNED_CERT: "its certificate is not trusted: give its CA",
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: "its certificate is not trusted: give its CA",
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: "its certificate is not trusted: give its CA",
+  ECONNREFUSED: "connection refused",
+  ENOENT: "the socket does not exist",
+  EACCES: "permission denied on the socket",
+  ENOTFOUND: "host not found",
+  EAI_AGAIN: "temporary DNS failure",
+  EHOSTUNREACH: "no route to host",
+  ENETUNREACH: "network unreachable",
+  ETIMEDOUT: "connection timed out",
+  ECONNRESET: "connection reset",
+  EPIPE: "connection closed",
+  SELF_SIGNED_CERT_IN_CHAIN: untrusted,
+  DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted,
   CERT_HAS_EXPIRED: "its certificate has expired",
-  ERR_TLS_CERT_ALTNAME_INVALID: "its certificate is for another name",
+  ERR_TLS_CERT_ALTNAME_INVALID: "its certificate is for another host name",
 };
 
 const textOf = (value: unknown, name: string): string | undefined => {
@@ -94,24 +93,37 @@ const detailOf = (error: unknown): Record<string, unknown> => {
   }
 };
 
-/** The driver's error in our words. `sent`: the statement had left when it happened. */
-export const databaseError = (error: unknown, where: string, sent: boolean): DatabaseError => {
+const maxQuotedLength = 300;
+
+const describeServerError = (code: string, quoted: string): string => {
+  // A standby returns 55000 as well.
+  if (code === "55000" && / is guarded for \S+ already$/.test(quoted))
+    return "the table is guarded for another resource already: name that one, or remove its guard first";
+  return known[code] ?? (mayQuoteData.test(code) ? "the statement was rejected; see the server log" : quoted);
+};
+
+/** Classifies a driver error. `sent`: the statement may have reached the server. `password` is kept out of the result. */
+export const databaseError = (error: unknown, where: string, sent: boolean, password = ""): DatabaseError => {
   if (error instanceof DatabaseError) return error;
   const code = textOf(error, "code") ?? "";
+  // OpenSSL's `message` wraps its `reason` in addresses and source locations.
+  const original = textOf(error, "reason") ?? textOf(error, "message") ?? "connection failed";
+  const redacted = password === "" ? original : original.replaceAll(password, "***");
+  const quoted = redacted.replaceAll(/\p{Cc}+/gu, " ").slice(0, maxQuotedLength);
+  const options = redacted === original && !mayQuoteData.test(code) ? { cause: error } : {};
   if (/^[0-9A-Z]{5}$/.test(code) && textOf(error, "severity") !== undefined) {
     const fence = code.startsWith("FNC");
-    const what = fence ? textOf(error, "message") : known[code];
-    const message = `${where}: ${what ?? "the statement was refused"} (SQLSTATE ${code})`;
-    // A session that is ended from outside may have been ended while it committed.
-    const kind = !passing.test(code) ? "refused" : sent ? "unknown" : "unreachable";
-    return new DatabaseError(kind, message, code, fence ? detailOf(error) : {});
+    const message = `${where}: ${fence ? original : describeServerError(code, quoted)} (SQLSTATE ${code})`;
+    // A session can be terminated while it commits.
+    const kind = !transient.test(code) ? "refused" : sent ? "unknown" : "unreachable";
+    return new DatabaseError(kind, message, code, fence ? detailOf(error) : {}, options);
   }
-  const message = textOf(error, "message") ?? "";
-  if (message.startsWith("SASL: ") && message.includes("client password"))
+  if (original.startsWith("SASL: ") && original.includes("client password"))
     return new DatabaseError("refused", `${where}: it asks for a password, and none is given`);
-  const tls = message === "The server does not support SSL connections";
-  const what = tls
-    ? "it speaks no TLS: add ?sslmode=disable if the way there is trusted"
-    : (network[code] ?? "no answer");
-  return new DatabaseError(sent ? "unknown" : "unreachable", `${where}: ${what}`);
+  const description =
+    original === "The server does not support SSL connections"
+      ? "the server does not support TLS: add sslmode=disable if the network is trusted"
+      : (network[code] ?? quoted);
+  const message = `${where}: ${description}${code === "" ? "" : ` (${code})`}`;
+  return new DatabaseError(sent ? "unknown" : "unreachable", message, undefined, {}, options);
 };

@@ -7,6 +7,8 @@
  * | a person at the command line | as psql takes them | `prefer`, as psql |
  */
 import tls from "node:tls";
+import type { DatabaseLogin } from "../api/database-login.ts";
+import { messageOf } from "../core/message.ts";
 import type { Environment } from "../api/environment.ts";
 import { parseConninfo, type ParsedSettings, type Settings } from "./conninfo.ts";
 import { parameters, refusalOf } from "./parameters.ts";
@@ -89,7 +91,7 @@ const hostsOf = (settings: Settings): HostPort[] | string => {
 };
 
 /** On this machine, where nobody can listen in. */
-export const isNearby = (host: string): boolean =>
+const isNearby = (host: string): boolean =>
   host.startsWith("/") || /^(localhost|127(\.\d+){3}|::1)$/.test(host);
 
 /** How a person's connection is secured, each way to be tried in turn, and the files that it needs. */
@@ -155,6 +157,19 @@ export const parseDatabaseUrl = (text: string, ca?: string, person?: Environment
   return person === undefined
     ? ofTenant(settings, places, login, ca)
     : ofPerson(settings, places, login, ca, person);
+};
+
+/** Parses the credentials of the controller or gateway, under the rules for a Secret. */
+export const parseLogin = ({ url, ca, certificate }: DatabaseLogin): ParsedAddress => {
+  const parsed = parseDatabaseUrl(url, ca);
+  if (!parsed.ok || certificate === undefined) return parsed;
+  try {
+    tls.createSecureContext(certificate);
+  } catch (error) {
+    const message = `invalid client certificate (${messageOf(error)}): provide a PEM certificate and its unencrypted key`;
+    return { ok: false, message };
+  }
+  return { ...parsed, address: { ...parsed.address, certificate } };
 };
 
 type LoginSettings = Pick<DatabaseAddress, "user" | "database" | "password">;

@@ -14,6 +14,8 @@ export interface DevServer {
   kubeconfig: string;
   /** Where the URL of its database stands, if it brought one along. */
   databaseUrlFile?: string;
+  /** Every database that it may modify, as `host:port/database`. */
+  databases?: string[];
 }
 
 /** `FENCELINE_DEV`, else `.fenceline/dev` in the home directory; undefined where there is neither. */

@@ -1,17 +1,19 @@
 /** The installation's own database. Its URL is read again now and then, so that a new password needs no restart. */
 import { readFile } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
 import type { ControllerConfig } from "../api/config.ts";
+import type { DatabaseLogin } from "../api/database-login.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import { readCredential } from "../kube/database-login.ts";
 import type { KubeClient } from "../kube/types.ts";
 import { type Database, openDatabase } from "../postgres/database.ts";
 import { DatabaseError } from "../postgres/errors.ts";
-import { parseDatabaseUrl } from "../postgres/url.ts";
+import { parseLogin } from "../postgres/url.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { messageOf } from "../core/message.ts";
 
 /** What leads to the database, or why it cannot be read, in one line. */
-export type CentralLogin = { ok: true; url: string; ca: string | undefined } | { ok: false; message: string };
+export type CentralLogin = ({ ok: true } & DatabaseLogin) | { ok: false; message: string };
 
 /** Reads it anew with each call, from a Secret or from files. */
 export const centralLogin =
@@ -26,17 +28,21 @@ export const centralLogin =
         const found = await readCredential(client, namespace, namespace, database.secret);
         return found.kind === "read" ? { ok: true, ...found.login } : { ok: false, message: found.message };
       }
-      const { urlFile, caFile } = database;
+      const { urlFile, caFile, certFile, keyFile } = database;
       const url = await readFile(urlFile, "utf8");
       const ca = caFile === undefined ? undefined : await readFile(caFile, "utf8");
-      return { ok: true, url, ca };
+      const certificate =
+        certFile === undefined || keyFile === undefined
+          ? undefined
+          : { cert: await readFile(certFile, "utf8"), key: await readFile(keyFile, "utf8") };
+      return { ok: true, url, ca, certificate };
     } catch (error) {
       const why = messageOf(error).split("\n")[0];
       return { ok: false, message: `cannot read where the database is: ${why}` };
     }
   };
 
-export interface Central extends Pick<Database, "run" | "query"> {
+export interface Central extends Pick<Database, "run" | "query" | "generation"> {
   /** For people: `host:port/database`. Throws {@link DatabaseError} where it cannot be known. */
   where(): Promise<string>;
   end(): Promise<void>;
@@ -47,19 +53,16 @@ const readEveryMs = 60_000;
 interface Opened {
   ok: true;
   database: Database;
-  url: string;
-  ca: string | undefined;
+  login: DatabaseLogin;
 }
 
 const opened = (
-  { url, ca }: Extract<CentralLogin, { ok: true }>,
+  login: DatabaseLogin,
   clock: Clock,
   connections: number | undefined,
 ): Opened | { ok: false; message: string } => {
-  const parsed = parseDatabaseUrl(url, ca);
-  return parsed.ok
-    ? { ok: true, database: openDatabase(parsed.address, clock, connections), url, ca }
-    : parsed;
+  const parsed = parseLogin(login);
+  return parsed.ok ? { ok: true, database: openDatabase(parsed.address, clock, connections), login } : parsed;
 };
 
 /** `connections`: see {@link openDatabase}. */
@@ -77,7 +80,7 @@ export const makeCentral = (
       return open.database;
     const login = await read();
     readAt = now;
-    if (login.ok && open?.url === login.url && open.ca === login.ca) return open.database;
+    if (open !== undefined && isDeepStrictEqual(open.login, login)) return open.database;
     const made = login.ok ? opened(login, clock, connections) : login;
     if (made.ok) {
       void open?.database.end();
@@ -92,6 +95,7 @@ export const makeCentral = (
     run: async (statement, options) => (await reach()).run(statement, options),
     where: async () => (await reach()).where,
     query: async (text, values) => (await reach()).query(text, values),
+    generation: () => open?.database.generation() ?? 0,
     async end() {
       await open?.database.end();
     },

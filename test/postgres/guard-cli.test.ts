@@ -274,7 +274,7 @@ describe("fenceline guard", () => {
     const env = { HOME: "/nonexistent", FENCELINE_DATABASE_URL: secret };
     const away = await cli(["guard", "verify", ...orders], { env });
     expect(away).toMatchObject({ code: 6, stdout: "" });
-    expect(away.stderr).toMatch(/^fenceline: 127\.0\.0\.1:1\/books: nothing listens there\n$/);
+    expect(away.stderr).toMatch(/^fenceline: 127\.0\.0\.1:1\/books: connection refused \(ECONNREFUSED\)\n$/);
     const wrong = { ...env, FENCELINE_DATABASE_URL: "mysql://app:hunter2@h/d" };
     for (const [args, environment] of [
       [["verify", ...orders], {}],

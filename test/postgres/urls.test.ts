@@ -252,7 +252,7 @@ describe("fenceline guard", () => {
 
   test("a socket that is not there is named as such", async () => {
     const { stderr } = await install({ PGHOST: folder, PGPORT: "1" });
-    expect(stderr).toMatch(/^fenceline: \S+: nothing listens there\n$/);
+    expect(stderr).toMatch(/^fenceline: \S+: the socket does not exist \(ENOENT\)\n$/);
   });
 
   test("takes a file as Windows saves it", async () => {

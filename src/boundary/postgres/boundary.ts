@@ -45,6 +45,8 @@ export interface PostgresBoundaryDeps {
 const quickMs = 200;
 /** A server that says nothing for so long is away. */
 const answerMs = 3_000;
+/** After a failover, a read sent to the old primary delays reopening for this long. */
+const readTimeoutMs = 5_000;
 const graceMs = 1000;
 const evictEveryMs = 100;
 
@@ -174,7 +176,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
 
     async marks(signal) {
       try {
-        const [row] = await database.run(mark(resource), { signal });
+        const [row] = await database.run(mark(resource), { signal, withinMs: readTimeoutMs });
         if (row === undefined) return { outcome: "missing" };
         if (row.issuer !== null && row.issuer !== issuer)
           return { outcome: "issuer_mismatch", issuer: row.issuer };

@@ -1,8 +1,8 @@
 /** One database each for all resources that name the same login, so that its few connections are few for all of them. */
-import type { DatabaseLogin } from "../../kube/database-login.ts";
+import type { DatabaseLogin } from "../../api/database-login.ts";
 import { type Database, openDatabase } from "../../postgres/database.ts";
 import { makeLimiter, type Limiter } from "../../runtime/limiter.ts";
-import { parseDatabaseUrl } from "../../postgres/url.ts";
+import { parseLogin } from "../../postgres/url.ts";
 import type { Clock } from "../../runtime/clock.ts";
 
 export interface BoundaryConnection {
@@ -25,11 +25,11 @@ const waitingMost = 2;
 export const makeConnections = (clock: Pick<Clock, "timer">): Connections => {
   const known = new Map<string, BoundaryConnection>();
   return {
-    open({ url, ca }) {
-      const name = `${url}\n${ca ?? ""}`;
+    open(login) {
+      const name = JSON.stringify(login);
       const found = known.get(name);
       if (found !== undefined) return { ok: true, connection: found };
-      const parsed = parseDatabaseUrl(url, ca);
+      const parsed = parseLogin(login);
       if (!parsed.ok) return parsed;
       const connection = {
         database: openDatabase(parsed.address, clock),

@@ -8,7 +8,7 @@ import { elapsed, type MonoTime } from "../../core/time.ts";
 import { openDatabase } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
 import { marks } from "../../postgres/statements/mark.ts";
-import { parseDatabaseUrl } from "../../postgres/url.ts";
+import { parseLogin } from "../../postgres/url.ts";
 import { type BoundaryConnection, type Connections, makeConnections } from "./connections.ts";
 import { inSecret, readCredential, type SecretRef } from "../../kube/database-login.ts";
 import { installGuard } from "./install.ts";
@@ -51,7 +51,7 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
   ): Promise<Installed> => {
     const credential = await login(resource, ref, signal);
     if (credential.kind === "unready") return { outcome: "failed", message: credential.message };
-    const parsed = parseDatabaseUrl(credential.login.url, credential.login.ca);
+    const parsed = parseLogin(credential.login);
     if (!parsed.ok) return { outcome: "failed", message: inSecret(resource.namespace, ref, parsed.message) };
     const database = openDatabase(parsed.address, clock);
     try {
@@ -129,12 +129,15 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
     try {
       const rows = await connection.database.run(marks(of.map(({ key }) => key)), {
         withinMs: lookWithinMs,
+        requireWritable: true,
         signal,
       });
       const shown = new Map(
         rows.map((row) => [row.resource, `${row.closing ?? ""} ${row.granted} ${row.refused}`]),
       );
-      return (key: string) => shown.get(key) ?? "missing";
+      // A reconcile that failed between two successful polls is repeated, too.
+      const generation = connection.database.generation();
+      return (key: string) => `${generation} ${shown.get(key) ?? "missing"}`;
     } catch (error) {
       if (!(error instanceof DatabaseError)) throw error;
       return () => "away";

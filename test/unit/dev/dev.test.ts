@@ -173,7 +173,7 @@ it("says what is wrong with a manifest whose kind or version is another one", { 
     "there is no FencedResource in fenceline.dev/v1",
   );
   expect(await said("{ apiVersion: fenceline.dev/v1alpha1, kind: FencedResource, metdata: {} }")).toContain(
-    "kind.yaml: metadata is missing, or misspelt",
+    "kind.yaml: unknown field metdata",
   );
 });
 

@@ -1,4 +1,4 @@
-/** The tests that README.md and docs/getting-started/quickstart.md show pass as they are printed. */
+/** The tests that README.md and docs/guides/testing.md show pass as they are printed. */
 import { execFile } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,10 +32,10 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-it("TypeScript: that of the README, under node:test", { timeout }, async () => {
+it.each(["README.md", "docs/guides/testing.md"])("TypeScript in %s", { timeout }, async (page) => {
   const source = (file: string) => `"${pathToFileURL(path.join(root, "src", file)).href}"`;
   const file = path.join(folder, "worker.test.mts");
-  const code = block("README.md", "ts", "fenceline/testing")
+  const code = block(page, "ts", "fenceline/testing")
     .replace('"fenceline/client"', source("client/holding.ts"))
     .replace('"fenceline/testing"', source("dev/testing.ts"));
   writeFileSync(file, code);
@@ -44,10 +44,7 @@ it("TypeScript: that of the README, under node:test", { timeout }, async () => {
 });
 
 it("Python", { timeout }, async () => {
-  writeFileSync(
-    path.join(folder, "test_worker.py"),
-    block("docs/getting-started/quickstart.md", "python", "unittest"),
-  );
+  writeFileSync(path.join(folder, "test_worker.py"), block("docs/guides/testing.md", "python", "unittest"));
   const { stderr } = await run("python3", ["-m", "unittest", "test_worker"], { cwd: folder, env });
   expect(stderr).toMatch(/Ran 1 test in [^]*\nOK\n/);
 });
@@ -56,10 +53,7 @@ it("Go", { timeout }, async () => {
   const module = path.join(folder, "go");
   mkdirSync(module);
   writeFileSync(path.join(module, "go.mod"), "module worker\n\ngo 1.24\n");
-  writeFileSync(
-    path.join(module, "worker_test.go"),
-    block("docs/getting-started/quickstart.md", "go", "testing"),
-  );
+  writeFileSync(path.join(module, "worker_test.go"), block("docs/guides/testing.md", "go", "testing"));
   // As the test cluster is built, so that Go's own packages are compiled once.
   const { stdout } = await run("go", ["test", "-v", "."], {
     cwd: module,

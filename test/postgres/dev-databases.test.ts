@@ -1,0 +1,133 @@
+/** Which databases `fenceline dev` uses, with which role, and what it leaves there. */
+import { chmod, mkdtemp, readFile, writeFile } from "node:fs/promises";
+import path from "node:path";
+import { Client } from "pg";
+import { afterEach, beforeEach, expect, inject, test } from "vitest";
+import { acquire, connect } from "../../src/client/holding.ts";
+import { startPostgres } from "../../src/dev/postgres.ts";
+import { machineFolders } from "../../src/dev/programs.ts";
+import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
+import { findDev } from "../../src/runtime/dev-server.ts";
+import { startServer } from "../harness/postgres-servers/server.ts";
+import { endAll, fenceline } from "../unit/cli/fenceline.ts";
+import { cli } from "../unit/cli/in-process.ts";
+
+const timeout = 120_000;
+let home: string;
+beforeEach(async () => {
+  home = await mkdtemp(path.join(inject("postgres").folder, "home-"));
+  await chmod(home, 0o755);
+});
+afterEach(endAll);
+
+const startDev = async (flags: string[], stdin = "") => {
+  const run = fenceline(["dev", ...flags], { HOME: home }, ["env"]);
+  run.child.stdin?.end(stdin);
+  await expect.poll(() => run.stdout() + run.stderr(), { timeout: 60_000 }).toContain("In other terminals");
+  const found = findDev({ HOME: home });
+  if (found === undefined) throw new Error(run.stderr());
+  const client = connect(found);
+  return {
+    banner: run.stdout(),
+    readUrl: () => readFile(found.databaseUrlFile ?? "", "utf8"),
+    acquire: (resource: string) => acquire(client, resource, { waitMs: 40_000 }),
+    async [Symbol.asyncDispose]() {
+      client.close();
+      run.child.kill("SIGINT");
+      expect([await run.ended, run.stderr()]).toEqual([0, ""]);
+    },
+  };
+};
+
+const openSession = async (url: string) => {
+  const client = new Client(url).on("error", () => {});
+  await client.connect();
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
+};
+
+const manifests = (name: string, url: string): string => `---
+{apiVersion: v1, kind: Secret, metadata: {name: ${name}}, stringData: {url: "${url}"}}
+---
+apiVersion: fenceline.dev/v1alpha1
+kind: FencedResource
+metadata: {name: ${name}}
+spec:
+  boundary:
+    type: PostgreSQL
+    postgresql: {secretRef: {name: ${name}}, adminSecretRef: {name: ${name}}, manage: true, tables: [{name: orders}]}
+`;
+
+test("names and cleans up every database, and keeps guards that were there before", { timeout }, async () => {
+  await using server = await startServer(inject("postgres"));
+  const query = (database: string, text: string) => server.admin((client) => client.query(text), database);
+  const names = ["orders", "staging", "guarded"];
+  for (const name of names) {
+    await query("postgres", `create database ${name}`);
+    await query(name, "create table orders (id int); create table invoices (id int)");
+  }
+  const env = { HOME: home, FENCELINE_DATABASE_URL: server.url("postgres", "guarded") };
+  expect(
+    await cli(["guard", "install", "--table", "invoices", "--resource", "shop/invoices"], { env }),
+  ).toMatchObject({ code: 0 });
+  const urlFile = path.join(home, ".env");
+  await writeFile(
+    urlFile,
+    `# local\nDATABASE_URL="postgresql+psycopg://postgres@127.0.0.1:${server.port}/orders" # no TLS\n`,
+  );
+  const stdin = ["staging", "guarded", "missing"]
+    .map((name) => manifests(name, server.url("postgres", name)))
+    .join("");
+  const insert = "insert into orders values (1)";
+  for (let run = 0; run < 2; run += 1) {
+    {
+      await using dev = await startDev(["-n", "shop", "-f", "-", "--database-url-file", urlFile], stdin);
+      expect(await dev.readUrl()).toBe(server.url("postgres", "orders"));
+      for (const name of names) {
+        expect(dev.banner).toContain(`127.0.0.1:${server.port}/${name}`);
+        await (await dev.acquire(`shop/${name}`)).release();
+        await expect
+          .poll(() => query(name, insert).catch(String), { timeout: 20_000 })
+          .toContain("missing_fencing_token");
+      }
+    }
+    for (const name of names) await query(name, insert);
+    await expect(query("guarded", "insert into invoices values (1)")).rejects.toThrow(
+      "missing_fencing_token",
+    );
+    expect((await query("staging", "select from pg_namespace where nspname = 'fenceline'")).rowCount).toBe(0);
+  }
+});
+
+test.each(["a new database", "data kept by a version that handed out the superuser"])(
+  "--postgres takes over from a holder that stalls in its transaction, with %s",
+  { timeout },
+  async (data) => {
+    const keep = path.join(home, "kept");
+    const create = "create table if not exists orders (id int)";
+    if (data !== "a new database") {
+      const folders = machineFolders(process.env["PATH"]);
+      const old = await startPostgres({
+        folders,
+        from: [import.meta.dirname],
+        keep,
+        clock: systemClock,
+        random: systemRandom,
+      });
+      await using superuser = await openSession(old.url);
+      await superuser.query(create);
+      await old.stop();
+    }
+    await using dev = await startDev(["--postgres", "--keep", keep]);
+    await using session = await openSession(await dev.readUrl());
+    await session.query(create);
+    const stalled = await dev.acquire("shop/orders");
+    await expect(session.query("insert into orders values (1)")).rejects.toThrow("missing_fencing_token");
+    await session.query(
+      `begin; select fenceline.enter('shop/orders', ${stalled.token}); insert into orders values (1)`,
+    );
+    await stalled.release();
+    await using next = await dev.acquire("shop/orders");
+    expect(next.token).toBeGreaterThan(stalled.token);
+    await expect(session.query("commit")).rejects.toThrow(/terminat|not queryable/);
+  },
+);
