@@ -36,6 +36,7 @@ import { makeLogger } from "../runtime/logger.ts";
 import { makeMetrics } from "../runtime/metrics.ts";
 import { centralLogin, makeCentral } from "../token-store/central.ts";
 import { saveHistory } from "../postgres/statements/history.ts";
+import { watchRecovery } from "../postgres/recovery.ts";
 import { makePostgresStore } from "../token-store/postgres.ts";
 import { makeStatusStore } from "../token-store/status.ts";
 import { makeTasks } from "../task-store/tasks.ts";
@@ -242,7 +243,7 @@ const makeOps = (
 /** What one replica does for all, for as long as it leads. Returns what ends it. */
 const campaign = (
   base: Base,
-  { controller, shared, cache, tasks, taskResources, watches }: Parts,
+  { controller, shared, cache, tasks, taskResources, watches, stores, events }: Parts,
   { replica, certificates }: Place,
 ): (() => Promise<void>) => {
   const { config, random } = base;
@@ -260,6 +261,8 @@ const campaign = (
       await Promise.all([
         controller.run(signal),
         certificates.run(signal),
+        stores.central &&
+          watchRecovery(stores.central, () => controller.databaseRecovered(), base.clock, signal),
         shared.boundaries.watch((resource) => controller.boundaryChanged(resource), signal),
         watchHolderPods({ ...shared, cache, resources: watches.resources, namespaces, onPod }, signal),
         config.tasks &&
@@ -267,9 +270,10 @@ const campaign = (
       ]);
     },
   }).run(candidacy.signal);
+  const preserving = certificates.preserve(events, candidacy.signal);
   return async () => {
     candidacy.abort(new Error("the process is ending"));
-    await ended;
+    await Promise.all([ended, preserving]);
   };
 };
 

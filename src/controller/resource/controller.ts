@@ -22,6 +22,8 @@ export interface Controller {
   changed(resource: `${string}/${string}`): void;
   /** Its boundary changed: it is reconciled now. Leading or not. */
   boundaryChanged(resource: `${string}/${string}`): void;
+  /** The installation's database accepts writes again: sequences and boundaries in it may need reopening. */
+  databaseRecovered(): void;
   /** The API server's history went back. Leading or not. */
   regressed(): void;
 }
@@ -85,6 +87,14 @@ export const makeController = (deps: ControllerDeps): Controller => {
       if (find(key) === undefined) return;
       memoryOf(key).boundaryChanged = true;
       queue?.add(key);
+    },
+
+    databaseRecovered() {
+      for (const [key, memory] of memories) {
+        memory.sequence = undefined;
+        memory.boundaryChanged = true;
+        queue?.add(key);
+      }
     },
 
     regressed() {

@@ -56,6 +56,13 @@ const certificates = async (): Promise<Record<string, string>> => {
 const change = (stringData: Record<string, string>) =>
   lab.kubectl(["patch", ...secret, "-p", JSON.stringify({ stringData })]);
 
+test("holders keep their leases when the TLS Secret is deleted", async () => {
+  const before = await certificates();
+  await lab.kubectl(["delete", ...secret]);
+  await expect.poll(certificates, slowly).toEqual(before);
+  await nobodyLost();
+});
+
 test("both coordinators are rolled, then their authority is rotated: nobody loses, no token changes", async () => {
   // Certificates of minutes, so that somebody looks after them three times a minute.
   await using short = await configure(lab, ({ certificate }) => {
