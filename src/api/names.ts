@@ -158,6 +158,7 @@ export const eventTypes = {
   InjectionRefused: "Warning",
   SecretRestored: "Warning",
   EffectUnknown: "Warning",
+  EffectReconciled: "Normal",
   NeedsReconciliation: "Warning",
   Reconciled: "Normal",
   AttemptStarted: "Normal",

@@ -1,4 +1,5 @@
 import type { HolderId } from "../core/lease.ts";
+import type { Decision } from "../core/effect.ts";
 import type { Token } from "../core/token.ts";
 
 /**
@@ -61,6 +62,13 @@ export interface OpenEffects {
 }
 
 /** The place where tokens are compared. One per resource, made for one exact boundary spec. */
+/** The reconciliation of one side effect. */
+export interface EffectDecision {
+  name: string;
+  id: string;
+  decision: Decision;
+}
+
 export interface Boundary {
   /** Strict: only if `token` is above the mark, or the mark is exactly (token, holder). Never lowers, never opens. */
   advance(token: Token, holder: HolderId, signal?: AbortSignal): Promise<Advance>;
@@ -71,6 +79,8 @@ export interface Boundary {
   verify(signal?: AbortSignal): Promise<Verification>;
   /** Effects outside that have no known end; undefined where that cannot be asked. */
   openEffects?: (options?: { withinMs?: number; signal?: AbortSignal }) => Promise<OpenEffects | undefined>;
+  /** Returns each reconciliation once, so that the controller can emit an event for it. */
+  takeDecisions?: (signal?: AbortSignal) => Promise<EffectDecision[]>;
   /** How many effects outside were done under these tokens, each once; undefined where that cannot be asked. */
   adoptedEffects?: (tokens: readonly Token[]) => Promise<number | undefined>;
   /** How long ago a checkpoint was committed with its data, in milliseconds; undefined where there is none. */

@@ -9,7 +9,7 @@
  * | the provider rejected it | EffectError `effect_rejected`, until it is sent with `again: true` |
  * | no response, or the sender died | EffectError `effect_unknown`; resent only within `honouredForMs` |
  */
-import type { EffectState } from "../core/effect.ts";
+import { type EffectState, isDecided } from "../core/effect.ts";
 import { FencelineError } from "../core/error.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { digestOf } from "../ledger/digest.ts";
@@ -51,8 +51,14 @@ export class Rejected extends FencelineError {
   override readonly name = "Rejected";
   readonly code = "rejected";
   readonly answer: unknown;
-  constructor(answer?: unknown) {
-    super("the other side said no");
+  /**
+   * Set it if the rejection is the provider's stored result for this key. Otherwise a rejected resend leaves the effect
+   * unknown, because the original request may have been executed.
+   */
+  readonly conclusive: boolean;
+  constructor(answer?: unknown, { conclusive = false }: { conclusive?: boolean } = {}) {
+    super("the provider rejected the request");
+    this.conclusive = conclusive;
     this.answer = answer;
   }
 }
@@ -163,7 +169,7 @@ const reused = (called: string): EffectError =>
 
 const ageOf = (milliseconds: number): string => `${Math.round(milliseconds / 1000)} s ago`;
 
-const known = <Result>(entry: LedgerEntry, called: string): Effected<Result> => {
+const known = <Result>(entry: LedgerEntry, called: string, cause: unknown): Effected<Result> => {
   const { effect, answerGone, changedMs } = entry;
   const key = effect.sends.at(-1)?.key ?? "";
   const sender = effect.sends.at(-1);
@@ -172,7 +178,7 @@ const known = <Result>(entry: LedgerEntry, called: string): Effected<Result> => 
       const { answer } = effect;
       if (
         answerGone ||
-        effect.decision !== undefined ||
+        isDecided(effect) ||
         (typeof answer === "object" && answer !== null && ("tooLong" in answer || "notJson" in answer))
       )
         throw new EffectError(
@@ -196,6 +202,8 @@ const known = <Result>(entry: LedgerEntry, called: string): Effected<Result> => 
       throw new EffectError(
         "effect_unknown",
         `nobody knows whether ${called} was done: sent under token ${sender?.token ?? "?"}, without an answer since ${ageOf(changedMs)}; look on the other side for key ${key}, then: fenceline effects show ${entry.resource} ${entry.name}/${entry.id}`,
+        undefined,
+        cause,
       );
     case "intended":
     case "sent":
@@ -243,7 +251,9 @@ export const runEffect = async <Result>(
     } catch (error) {
       thrown = error;
       if (error instanceof NotSent) return { end: "undone" };
-      return error instanceof Rejected ? { end: "rejected", answer: kept(error.answer) } : { end: "unknown" };
+      return error instanceof Rejected
+        ? { end: "rejected", answer: kept(error.answer), conclusive: error.conclusive }
+        : { end: "unknown" };
     }
   };
   const done = await run(
@@ -264,7 +274,7 @@ export const runEffect = async <Result>(
   });
   switch (done.outcome) {
     case "known":
-      return known(done.entry, called);
+      return known(done.entry, called, thrown);
     case "in_flight":
       throw new EffectError("effect_in_flight", `${called} is being sent by another one: ask again`);
     case "reused":

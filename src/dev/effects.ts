@@ -7,6 +7,7 @@ import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { problem } from "../api/problem.ts";
 import type { Boundary } from "../boundary/port.ts";
 import type { BoundaryDriver } from "../boundary/definition.ts";
+import type { Decision } from "../core/effect.ts";
 import type { AdmissionDeps } from "../gateway/admission.ts";
 import type { Gateway } from "../gateway/http.ts";
 import { addLedgerRoutes } from "../gateway/ledger-routes.ts";
@@ -74,6 +75,7 @@ export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEff
   const { services, profiles, token, user, scratch, clock, random } = options;
   const { ledger, end } = await openLedger(options);
   const gateway = services.size === 0 ? undefined : await import("./gateway.ts");
+  const reported = new WeakSet<Decision>();
   let serving: Gateway | undefined;
 
   const authorize: AdmissionDeps["authorize"] = async (authorization) =>
@@ -87,6 +89,14 @@ export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEff
       const boundary: Boundary = {
         ...scratch.boundary(resource),
         verify: async () => ({ outcome: "proven", guarantee: "Idempotent" }),
+        async takeDecisions() {
+          const all = await ledger.list({ resource, open: false });
+          return all.flatMap(({ name: effectName, id, effect: { decision } }) => {
+            if (decision === undefined || reported.has(decision)) return [];
+            reported.add(decision);
+            return [{ name: effectName, id, decision }];
+          });
+        },
         async openEffects() {
           const open = await ledger.list({ resource, open: true });
           const count = (state: string): number =>

@@ -36,6 +36,8 @@ export interface Behind {
 
 export interface Admitted extends Behind {
   target: Target;
+  /** The authenticated user. */
+  caller: string;
   /** The caller's URL for the upstream, without a trailing slash. */
   baseUrl: string;
   /** Where the request goes. */
@@ -128,7 +130,7 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
         );
       const { origin, path } = found.upstream;
       const to = { origin, path: (path + target.path || "/") + target.query, method: request.method };
-      return { ...found, target, to, baseUrl: readBaseUrl(request.raw, target) };
+      return { ...found, target, to, caller: who.user, baseUrl: readBaseUrl(request.raw, target) };
     },
   };
 };

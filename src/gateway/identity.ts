@@ -58,10 +58,12 @@ export const missingKey = (keyFrom: readonly string[], given: string | undefined
   return new ProblemError(problem("idempotency_key_missing", detail));
 };
 
-const scopeValue = ({ pattern, claims }: ScopeSource, header: string): string => {
+const scopeValue = ({ header: source, pattern, claims }: ScopeSource, header: string): string => {
   if (claims !== undefined) {
     const payload = jsonFields(() => Buffer.from(header.split(".")[1] ?? "", "base64url").toString());
-    return claims.map((name) => payload(name)).find((value) => typeof value === "string") ?? "";
+    const claim = claims.map((name) => payload(name)).find((value) => typeof value === "string" || typeof value === "number");
+    if (claim !== undefined) return String(claim);
+    throw invalid(`${source}: cannot identify the account: send a JWT with ${claims.join(" or ")}`, source);
   }
   if (pattern === undefined) return header;
   const text = /^basic /i.test(header) ? Buffer.from(header.slice(6), "base64").toString() : header;

@@ -18,7 +18,10 @@ import type { UpstreamHeaders } from "./upstream.ts";
 
 const states = ["unknown", "open", "all"] as const;
 const listRequest = z.object({ state: z.enum(states).default("open") });
-const reconcileRequest = z.strictObject({ outcome: z.enum(outcomes), reason: peopleText });
+const reconcileRequest = z.strictObject({
+  outcome: z.enum(outcomes),
+  reason: peopleText.regex(/\S/, { error: "give a reason that is not blank" }),
+});
 /** For the service, which knows its callers by them. */
 const probeRequest = z.strictObject({
   headers: z

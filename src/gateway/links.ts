@@ -23,9 +23,13 @@ const throughGateway = (admitted: Admitted, reference: string): string | undefin
   return baseUrl + url.pathname.slice(upstream.path.length) + url.search + url.hash;
 };
 
-/** A redirect that only respells the path, such as adding a trailing slash, leads back to the same effect. */
-export const redirectsToItself = (admitted: Admitted, { status, headers: { location } }: Head): boolean => {
+/**
+ * Whether a redirect leaves the effect to be sent again under its own name: it is blocked, or it only respells the path,
+ * as by adding a slash. Any other redirect is stored, so that every holder follows it to the same new effect.
+ */
+export const isRetryableRedirect = (admitted: Admitted, { status, headers: { location } }: Head): boolean => {
   if (!repeatsRequest(status) || location === undefined) return false;
+  if (throughGateway(admitted, String(location)) === undefined) return true;
   const url = resolve(admitted, String(location));
   const { upstream, target } = admitted;
   return (

@@ -4,7 +4,7 @@ import type { Clock } from "../runtime/clock.ts";
 import type { Admitted } from "./admission.ts";
 import { type Classification, classify } from "./classify.ts";
 import type { Fields } from "./fields.ts";
-import { mayContainLinks, redirectsToItself } from "./links.ts";
+import { mayContainLinks, isRetryableRedirect } from "./links.ts";
 import type { RouteSettings } from "./profiles.ts";
 import { endToEnd } from "./request.ts";
 import { maxInspectedBytes, type PassedAnswer, type Received, receive } from "./response.ts";
@@ -39,11 +39,10 @@ export const sendOnce = async (
   try {
     const answer = await upstreams.send(request);
     const head = { status: answer.status, headers: endToEnd(answer.headers) };
-    const evaluate = (fields: Fields): Sent => ({
-      ...classify(route, head, fields, isResend),
-      ...(redirectsToItself(admitted, head) && { end: "undone" }),
-      isResend,
-    });
+    const evaluate = (fields: Fields): Sent => {
+      const { end, conclusive } = classify(route, head, fields, isResend);
+      return { end: end === "rejected" && isRetryableRedirect(admitted, head) ? "undone" : end, conclusive, isResend };
+    };
     const maxStoredBytes = admitted.spec.bodyLimitKiB * 1024;
     const needsBody =
       mayContainLinks(admitted, head) ||

@@ -18,6 +18,7 @@ export const eventMeaning: Readonly<Record<EventReason, string>> = {
   Waiting: "whom or what a pod waits for",
   SecretRestored: "the controller's TLS Secret was deleted and has been recreated with the same keys",
   InjectionRefused: "a pod was refused: correct what the message names",
+  EffectReconciled: "an operator or a probe resolved a side effect with an unknown outcome",
   EffectUnknown: "one more effect outside of which nobody knows what became: see `fenceline effects list`",
   NeedsReconciliation:
     "a person has to say what became of it: see the [runbook](../runbook/FencelineNeedsReconciliation.md)",

@@ -66,6 +66,9 @@ test("was it charged? list, look, decide", async () => {
     stderr: expect.stringMatching(/is succeeded, not unknown/),
   });
 
+  expect((await effects("reader", "show", resource, "charge/2026/7")).stdout).toMatch(
+    /succeeded at \d{4}-\S+Z by admin/,
+  );
   expect(await charge(() => Promise.reject(new Error("sent twice")))).toBe("effect_expired");
   expect((await effects("reader", "list")).stdout).toMatch(/nothing is open/);
   const all = await effects("reader", "list", "--all", "-o", "json");
@@ -82,6 +85,7 @@ test.each([
   [["show", "shop/orders", "charge/1"], "nothing was ever sent under this name"],
   [["reconcile", "shop/orders", "charge/1", "--reason", "x"], "--outcome is required"],
   [["reconcile", "shop/orders", "charge/1", "--outcome", "rejected"], "--reason goes on record"],
+  [["reconcile", "shop/orders", "charge/1", "--outcome", "rejected", "--reason", "  "], "not only spaces"],
 ])("%s is told what is wrong in one line", async (args, words) => {
   const { code, stderr } = await effects("admin", ...args);
   expect(code).toBeGreaterThan(0);

@@ -20,6 +20,7 @@ import { inPsql, type Statement } from "../../postgres/sql.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Wanted } from "./install.ts";
 import { type Advance, type Boundary, type Marks, unissued } from "../port.ts";
+import { takeDecisions } from "./decisions.ts";
 import { verifyGuard } from "./verification.ts";
 
 export interface PostgresBoundaryDeps {
@@ -212,6 +213,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
       }
     },
 
+    takeDecisions: (signal) => takeDecisions(database, resource, signal),
     openEffects: (options = {}) => ifKept(openEffects(resource), options),
     adoptedEffects: async (tokens) => (await ifKept(adoptedEffects(resource, tokens), {}))?.adopted,
     checkpointMs: async (signal) => (await ifKept(lastCheckpoint(resource), { signal }))?.ago ?? undefined,

@@ -1,24 +1,19 @@
-/** `fenceline effects`: what was done outside, and what nobody knows. "Was it charged?" */
-import { gatewayService } from "../../api/names.ts";
-import { paths } from "../../api/http.ts";
-import { decide, type EffectState } from "../../core/effect.ts";
-import { type EffectName, type Ledger, listMost, standingOf } from "../../ledger/port.ts";
-import { makePostgresLedger } from "../../ledger/postgres.ts";
-import { type EffectRecord, effectRecord, outcomes } from "../../ledger/record.ts";
+/** `fenceline effects`: inspect and resolve external side effects. */
+import type { EffectState } from "../../core/effect.ts";
+import { type EffectName, listMost } from "../../ledger/port.ts";
+import { type EffectRecord, outcomes } from "../../ledger/record.ts";
 import { shellWord } from "../../postgres/sql.ts";
-import { type JsonAnswer, NoAnswer } from "../../runtime/http/client.ts";
-import { type CoordinatorFlags, reach } from "../coordinator.ts";
-import { type DatabaseFlags, fileText, namedDatabases, withDatabase } from "../database.ts";
+import type { ClusterFlags } from "../cluster.ts";
+import type { CoordinatorFlags } from "../coordinator.ts";
+import { type DatabaseFlags, fileText } from "../database.ts";
 import type { CliDeps } from "../deps.ts";
-import { ask, detailOf } from "./dev.ts";
+import { type EffectSource, pathOf, read, withEffects, withGateway } from "./effect-sources.ts";
 import { CliError } from "../errors.ts";
 import { record } from "./get.ts";
-import { useDev } from "../local.ts";
 import { secondsBetween, timeOf } from "../output/show.ts";
 import { columns, paintFor, printable, span } from "../output/text.ts";
 
-export interface EffectFlags extends DatabaseFlags {
-  namespace?: string;
+export interface EffectFlags extends DatabaseFlags, ClusterFlags {
   all?: boolean;
   output?: string;
   outcome?: string;
@@ -43,72 +38,6 @@ const jsonOf = ({ output }: EffectFlags): boolean => {
   if (output !== undefined && output !== "json")
     throw new CliError("usage", `-o ${output}: effects are printed as a table, or json`);
   return output === "json";
-};
-
-/** Where effects are looked up. */
-interface EffectSource {
-  list(resource: string | undefined, all: boolean): Promise<EffectRecord[]>;
-  find(name: EffectName): Promise<EffectRecord | undefined>;
-  /** False where it is not unknown (any more). */
-  decide(name: EffectName, decision: { state: (typeof outcomes)[number]; reason: string }): Promise<boolean>;
-}
-
-const inDatabase = (ledger: Ledger): EffectSource => ({
-  list: async (resource, all) => (await ledger.list({ resource, open: !all })).map(effectRecord),
-  async find(name) {
-    const entry = await ledger.read(name);
-    return entry && effectRecord(entry);
-  },
-  async decide(name, decision) {
-    const entry = await ledger.read(name);
-    const decided = entry && decide(standingOf(entry), { ...decision, by: "" });
-    return entry !== undefined && decided !== undefined && ledger.decide(entry, decision);
-  },
-});
-
-const pathOf = ({ resource, name, id }: EffectName): string => {
-  const [namespace = "", of = ""] = resource.split("/");
-  return `${paths.resource(namespace, of)}/effects/${encodeURIComponent(name)}/${encodeURIComponent(id)}`;
-};
-
-const read = (answer: JsonAnswer): unknown => {
-  if (answer.status === 200) return answer.body;
-  throw new CliError("failed", detailOf(answer));
-};
-
-const codeOf = ({ body }: JsonAnswer): unknown => (body as { code?: unknown } | undefined)?.code;
-
-/** Those that the `fenceline dev` of this machine has in memory. */
-const inDev = (deps: CliDeps): EffectSource => ({
-  async list(resource, all) {
-    const query = new URLSearchParams({
-      ...(resource !== undefined && { resource }),
-      ...(all && { all: "" }),
-    });
-    const answer = await ask(deps, { method: "GET", path: `/dev/effects?${query.toString()}` });
-    return (read(answer) as { items: EffectRecord[] }).items;
-  },
-  async find(name) {
-    const answer = await ask(deps, { method: "GET", path: pathOf(name) });
-    return codeOf(answer) === "unknown_effect" ? undefined : (read(answer) as EffectRecord);
-  },
-  async decide(name, { state: outcome, reason }) {
-    const body = { outcome, reason };
-    const answer = await ask(deps, { method: "POST", path: `${pathOf(name)}/reconcile`, body });
-    return codeOf(answer) !== "effect_ended" && (read(answer) as EffectRecord).state === outcome;
-  },
-});
-
-const withEffects = <T>(
-  flags: EffectFlags,
-  deps: CliDeps,
-  use: (effects: EffectSource) => Promise<T>,
-): Promise<T> => {
-  const dev = useDev(deps, namedDatabases(flags, deps.env), "--database-url-file");
-  if (dev !== undefined && dev.databaseUrlFile === undefined) return use(inDev(deps));
-  const { databaseUrlFile } = dev ?? flags;
-  const named = databaseUrlFile === undefined ? flags : { ...flags, databaseUrlFile };
-  return withDatabase(named, deps, (database) => use(inDatabase(makePostgresLedger(database))));
 };
 
 /** `ns/name`, or a name in the namespace that `-n` names. */
@@ -149,7 +78,7 @@ const age = ({ state, sends, changedSecondsAgo }: EffectRecord, { clock }: CliDe
 export const list = async (text: string | undefined, flags: EffectFlags, deps: CliDeps): Promise<void> => {
   const json = jsonOf(flags);
   const resource = text === undefined ? undefined : resourceOf(text, flags);
-  const { items, others } = await withEffects(flags, deps, async (effects) => {
+  const { items, others } = await withEffects(resource, flags, deps, async (effects) => {
     const items = await effects.list(resource, flags.all === true);
     const isNothing = items.length === 0 && resource !== undefined && !json;
     const all = isNothing ? await effects.list(undefined, true) : [];
@@ -196,17 +125,25 @@ export const show = async (
 ): Promise<void> => {
   const json = jsonOf(flags);
   const name = named(resource, effect, flags);
-  const one = await withEffects(flags, deps, (effects) => found(effects, name));
+  const one = await withEffects(name.resource, flags, deps, (effects) => found(effects, name));
   if (json) return void deps.stdout.write(record(one, "json"));
   const { state, sends, answer, decision } = one;
   const paint = paintFor(deps.stdout, deps.env);
   const facts: [string, string][] = [
     ["Effect", `${name.resource} ${effect}`],
     ["State", `${state}: ${meaning[state]}`],
+    ...Object.entries(one.scope ?? {}).flatMap(([key, value]): [string, string][] =>
+      value === "" ? [] : [["Scope", `${key}=${value}`]],
+    ),
     ["Since", age(one, deps)],
     ...(decision === null
       ? []
-      : ([["Decided", `by ${decision.by}: ${decision.reason}`]] satisfies [string, string][])),
+      : ([
+          [
+            "Decided",
+            `${decision.state}${decision.at === undefined ? "" : ` at ${decision.at.replace(/\.\d+/, "")}`} by ${decision.by}: ${decision.reason}`,
+          ],
+        ] satisfies [string, string][])),
     ["Answer", one.answerGone ? "not kept any more" : JSON.stringify(answer)],
   ];
   deps.stdout.write(columns(facts.map(([title, text]) => [paint("bold", `${title}:`), printable(text)])));
@@ -248,9 +185,12 @@ export const reconcile = async (
     throw new CliError("usage", `--outcome ${given}: give ${outcomes.join(", ")}`);
   }
   const { reason } = flags;
-  if (reason === undefined || !/^[^\p{C}]{1,128}$/u.test(reason))
-    throw new CliError("usage", "--reason goes on record: give 1 to 128 printable characters");
-  await withEffects(flags, deps, async (effects) => {
+  if (reason === undefined || reason.trim() === "" || !/^[^\p{C}]{1,128}$/u.test(reason))
+    throw new CliError(
+      "usage",
+      "--reason goes on record: give 1 to 128 printable characters, not only spaces",
+    );
+  await withEffects(name.resource, flags, deps, async (effects) => {
     await found(effects, name);
     if (await effects.decide(name, { state, reason }))
       return void deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]}\n`);
@@ -261,9 +201,6 @@ export const reconcile = async (
     );
   });
 };
-
-/** Longer than the gateway is patient with the service. */
-const probeMs = 20_000;
 
 /** The gateway asks the service, as its profile says. */
 export const probe = async (
@@ -276,25 +213,10 @@ export const probe = async (
   const { authorizationFile } = flags;
   const authorization =
     authorizationFile === undefined ? undefined : fileText("--authorization-file", authorizationFile).trim();
-  const access = await reach(flags, name.resource.split("/")[0] ?? "", deps, {
-    service: gatewayService,
-  });
-  try {
-    const answer = await access.http.send({
-      method: "POST",
-      path: `${pathOf(name)}/probe`,
-      body: { headers: authorization === undefined ? {} : { authorization } },
-      timeoutMs: probeMs,
-    });
-    const { state, said } = read(answer) as EffectRecord & { said: string };
-    deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]} (${printable(said)})\n`);
-  } catch (error) {
-    if (!(error instanceof NoAnswer)) throw error;
-    throw new CliError(
-      "unreachable",
-      `the gateway does not answer: ${error.message}: see that it runs, or name another by --server`,
-    );
-  } finally {
-    await access.close();
-  }
+  const body = { headers: authorization === undefined ? {} : { authorization } };
+  const answer = await withGateway(flags, name.resource, deps, (send) =>
+    send({ method: "POST", path: `${pathOf(name)}/probe`, body }),
+  );
+  const { state, said } = read(answer) as EffectRecord & { said: string };
+  deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]} (${printable(said)})\n`);
 };

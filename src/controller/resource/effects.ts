@@ -13,6 +13,15 @@ export const countUnknownEffects = async (
         ? 0
         : undefined;
   if (now === undefined) return memory.unknownEffects;
+  const decisions = access.kind === "ready" ? await access.boundary.takeDecisions?.(signal) : undefined;
+  for (const { name, id, decision } of decisions ?? [])
+    memory.pendingEvents = [
+      ...memory.pendingEvents,
+      {
+        reason: "EffectReconciled",
+        note: `${name}/${id} was reconciled as ${decision.state} by ${decision.by}: ${decision.reason}`,
+      },
+    ];
   deps.metrics.reconciliationPending.inc(now - memory.unknownEffects);
   // Of the first the condition tells, which goes on standing.
   if (memory.unknownEffects > 0 && now > memory.unknownEffects)
@@ -20,7 +29,7 @@ export const countUnknownEffects = async (
       ...memory.pendingEvents,
       {
         reason: "EffectUnknown",
-        note: `of ${now} effects nobody knows by now what became: see fenceline effects list`,
+        note: `${now} effects now have an unknown outcome: see fenceline effects list`,
       },
     ];
   memory.unknownEffects = now;

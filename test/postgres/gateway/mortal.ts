@@ -16,7 +16,7 @@ const mortal = async function (this: Client, ...[text, values]: Parameters<Query
   // A claim is written again while its request is on its way.
   const isEnd = text.includes("effect_write") && values?.[5] !== "sent";
   if (isClaim) await pass("before its claim");
-  if (isEnd) await pass("with the answer, before it is recorded");
+  if (isEnd) await pass("with the response, before it is recorded");
   const result = await query.call(this, text, values);
   if (isClaim) await pass("after its claim, before the request");
   if (isEnd) await pass("after it was recorded");

@@ -146,12 +146,12 @@ const holding = () => {
 const arrived = (count: number) =>
   expect.poll(() => upstream.arrived.length, { timeout: 10_000 }).toBe(count);
 
-const waiting = "while it waits for the answer";
+const waiting = "while it waits for the response";
 const points = [
   "before its claim",
   "after its claim, before the request",
   waiting,
-  "with the answer, before it is recorded",
+  "with the response, before it is recorded",
   "after it was recorded",
 ];
 

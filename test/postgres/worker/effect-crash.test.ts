@@ -71,7 +71,7 @@ test.concurrent.for(rows)("killed %s", { timeout: 60_000 }, async ([point, befor
     charged.set(place, (charged.get(place) ?? 0) + 1);
     return "by the next owner";
   }).then(
-    ({ replayed }) => (replayed ? "done: it gets the recorded answer" : "nothing: it sends it"),
+    ({ replayed }) => (replayed ? "succeeded: it gets the stored result" : "nothing: it sends it"),
     (error: unknown) => (error instanceof EffectError && error.code === "effect_unknown" ? "unknown" : error),
   );
   expect(next).toBe(found);

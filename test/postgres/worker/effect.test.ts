@@ -123,6 +123,28 @@ describe("runEffect", () => {
     expect(new Set(charged).size).toBe(1);
   });
 
+  test("a rejected resend leaves the effect unknown unless the rejection is conclusive", async () => {
+    const fence = { resource: guarded.resource, token: 42n };
+    const keys = new Set<string>();
+    const failWith = (error: Error) =>
+      codeOf(
+        runEffect(
+          pool,
+          fence,
+          order,
+          async ({ key }) => {
+            keys.add(key);
+            throw error;
+          },
+          { honouredForMs: 86_400_000, again: true },
+        ),
+      );
+    expect(await failWith(new Error("timeout"))).toBe("effect_unknown");
+    expect(await failWith(new Rejected("forbidden"))).toBe("effect_unknown");
+    expect(await failWith(new Rejected("declined", { conclusive: true }))).toBe("effect_rejected");
+    expect(keys.size).toBe(1);
+  });
+
   test("a declined charge stays declined, and is tried anew on purpose, with a new key", async () => {
     answers = [402];
     expect(await codeOf(charge())).toBe("effect_rejected");

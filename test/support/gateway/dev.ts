@@ -16,7 +16,7 @@ export const startDevGateway = async (home: string, upstream: string, ...flags: 
       apiVersion: "fenceline.dev/v1alpha1",
       kind: "FencedResource",
       metadata: { name: "orders", namespace: "shop" },
-      spec: { boundary: { type: "Gateway", gateway: { upstream } } },
+      spec: { boundary: { type: "Gateway", gateway: { upstream, profile: "none" } } },
     }),
   );
   const run = fenceline(["dev", "-o", "json", "-f", manifest, ...flags], { HOME: home });

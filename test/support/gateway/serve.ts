@@ -15,7 +15,7 @@ import { DatabaseError } from "../../../src/postgres/errors.ts";
 import { certificateFiles } from "../../../src/runtime/tls/certificate.ts";
 import { type Clock, systemClock, systemRandom } from "../../../src/runtime/clock.ts";
 import { listen, makeApiServer } from "../../../src/runtime/http/server.ts";
-import { silentLogger } from "../../../src/runtime/logger.ts";
+import { type Logger, silentLogger } from "../../../src/runtime/logger.ts";
 import { makeGatewayMetrics } from "../../../src/runtime/metrics.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 import { gatewayCaller } from "./caller.ts";
@@ -27,6 +27,7 @@ export interface GatewayOptions extends Partial<UpstreamOptions> {
   allowed?: string[];
   profiles?: Record<string, object>;
   clock?: Clock;
+  log?: Logger;
   /** Left out: one in memory. */
   ledger?: Ledger;
 }
@@ -53,7 +54,7 @@ export const startGateway = async (options: GatewayOptions) => {
   };
   const ledger = options.ledger ?? makeMemoryLedger(clock, enter);
   const upstreams = makeUpstreams({ answerMs, ...more });
-  const deps = { clock, random: systemRandom, log: silentLogger };
+  const deps = { clock, random: systemRandom, log: options.log ?? silentLogger };
   const app = await makeApiServer({
     ...deps,
     clock: systemClock,

@@ -52,6 +52,11 @@ test("one owner pays, the next is told what that one left, and people find out",
     stderr: expect.stringContaining("is succeeded, not unknown"),
   });
   expect((await effects("list")).stdout).toContain("nothing is open");
+  // A grant makes the controller check the boundary now.
+  await (await dev.acquire()).release();
+  await expect
+    .poll(described, { timeout: 60_000 })
+    .toMatch(/EffectReconciled .*POST:charges\/2 was reconciled/);
   await dev.stop();
 });
 
@@ -121,5 +126,22 @@ or:   fenceline effects reconcile shop/orders 'POST:charges/7' --outcome rejecte
   await effects("reconcile", "shop/orders", "POST:charges/7", ...known);
   expect(await tasks("retry", "shop/orders", "--reason", "looked")).toMatchObject({ code: 0 });
   expect(await exec("true").ended).toBe(0);
+  await dev.stop();
+});
+
+test("--profiles loads custom profiles, and names the field of an invalid one", {
+  timeout: 60_000,
+}, async () => {
+  const file = path.join(home, "profiles.yaml");
+  await writeFile(file, "profiles: { none: { routes: [{ path: charges }] } }");
+  const invalid = fenceline(["dev", "--profiles", file], { HOME: home });
+  expect(await invalid.ended).toBe(2);
+  expect(invalid.stderr()).toContain("profiles.none.routes[0].path");
+
+  await writeFile(file, "profiles: { none: { keyHeader: X-Key } }");
+  const dev = await startDevGateway(home, upstream.url, "--profiles", file);
+  upstream.answer = (_request, response) => response.end();
+  await dev.pay("1", (await dev.acquire()).token);
+  expect(upstream.arrived.at(-1)?.headers).toHaveProperty("x-key");
   await dev.stop();
 });

@@ -565,6 +565,13 @@ describe("the ledger over HTTP", () => {
   test.each([
     ["an effect that is none", "/effects/POST:charges/1", undefined, 404, "unknown_effect"],
     ["a state that is none", "/effects?state=lost", undefined, 400, "invalid_request"],
+    [
+      "a blank reason",
+      "/effects/POST:charges/1/reconcile",
+      { outcome: "rejected", reason: "  " },
+      400,
+      "invalid_request",
+    ],
     ["no outcome", "/effects/POST:charges/1/reconcile", { reason: "x" }, 400, "invalid_request"],
     [
       "an outcome that is none",

@@ -1,0 +1,175 @@
+/** Where `fenceline effects` finds a ledger: in a database, in `fenceline dev`, or behind the gateway of a cluster. */
+import { paths } from "../../api/http.ts";
+import { gatewayService } from "../../api/names.ts";
+import { decide } from "../../core/effect.ts";
+import { fencedResourceKind } from "../../kube/kinds.ts";
+import { type EffectName, type Ledger, standingOf } from "../../ledger/port.ts";
+import { makePostgresLedger } from "../../ledger/postgres.ts";
+import { type EffectRecord, effectRecord, type outcomes } from "../../ledger/record.ts";
+import { type JsonAnswer, NoAnswer } from "../../runtime/http/client.ts";
+import type { ClusterFlags } from "../cluster.ts";
+import { type CoordinatorFlags, reach } from "../coordinator.ts";
+import { type DatabaseFlags, namedDatabases, withDatabase } from "../database.ts";
+import type { CliDeps } from "../deps.ts";
+import { CliError } from "../errors.ts";
+import { useDev } from "../local.ts";
+import { ask, detailOf } from "./dev.ts";
+
+/** Where effects are looked up. */
+export interface EffectSource {
+  list(resource: string | undefined, all: boolean): Promise<EffectRecord[]>;
+  find(name: EffectName): Promise<EffectRecord | undefined>;
+  /** False where it is not unknown (any more). */
+  decide(name: EffectName, decision: { state: (typeof outcomes)[number]; reason: string }): Promise<boolean>;
+}
+
+const inDatabase = (ledger: Ledger): EffectSource => ({
+  list: async (resource, all) => (await ledger.list({ resource, open: !all })).map(effectRecord),
+  async find(name) {
+    const entry = await ledger.read(name);
+    return entry && effectRecord(entry);
+  },
+  async decide(name, decision) {
+    const entry = await ledger.read(name);
+    const decided = entry && decide(standingOf(entry), { ...decision, by: "" });
+    return entry !== undefined && decided !== undefined && ledger.decide(entry, decision);
+  },
+});
+
+const effectsPath = (resource: string): string => {
+  const [namespace = "", name = ""] = resource.split("/");
+  return `${paths.resource(namespace, name)}/effects`;
+};
+
+export const pathOf = ({ resource, name, id }: EffectName): string =>
+  `${effectsPath(resource)}/${encodeURIComponent(name)}/${encodeURIComponent(id)}`;
+
+export const read = (answer: JsonAnswer): unknown => {
+  if (answer.status === 200) return answer.body;
+  throw new CliError("failed", detailOf(answer));
+};
+
+const codeOf = ({ body }: JsonAnswer): unknown => (body as { code?: unknown } | undefined)?.code;
+
+type SendJson = (request: Parameters<typeof ask>[1]) => Promise<JsonAnswer>;
+
+const overHttp = (send: SendJson): Omit<EffectSource, "list"> => ({
+  async find(name) {
+    const answer = await send({ method: "GET", path: pathOf(name) });
+    return codeOf(answer) === "unknown_effect" ? undefined : (read(answer) as EffectRecord);
+  },
+  async decide(name, { state: outcome, reason }) {
+    const body = { outcome, reason };
+    const answer = await send({ method: "POST", path: `${pathOf(name)}/reconcile`, body });
+    return codeOf(answer) !== "effect_ended" && (read(answer) as EffectRecord).state === outcome;
+  },
+});
+
+/** Those that the `fenceline dev` of this machine has in memory. */
+const inDev = (deps: CliDeps): EffectSource => ({
+  async list(resource, all) {
+    const query = new URLSearchParams({
+      ...(resource !== undefined && { resource }),
+      ...(all && { all: "" }),
+    });
+    const answer = await ask(deps, { method: "GET", path: `/dev/effects?${query.toString()}` });
+    return (read(answer) as { items: EffectRecord[] }).items;
+  },
+  ...overHttp((request) => ask(deps, request)),
+});
+
+/** Longer than the gateway's timeout for a probe. */
+const gatewayTimeoutMs = 20_000;
+
+export const withGateway = async <T>(
+  flags: CoordinatorFlags,
+  resource: string,
+  deps: CliDeps,
+  use: (send: SendJson) => Promise<T>,
+): Promise<T> => {
+  const access = await reach(flags, resource.split("/")[0] ?? "", deps, {
+    decides: true,
+    service: gatewayService,
+  });
+  try {
+    return await use((request) => access.http.send({ ...request, timeoutMs: gatewayTimeoutMs }));
+  } catch (error) {
+    if (!(error instanceof NoAnswer)) throw error;
+    throw new CliError(
+      "unreachable",
+      `the gateway does not answer: ${error.message}: check that it is running`,
+    );
+  } finally {
+    await access.close();
+  }
+};
+
+/** Resources of other types keep their effects in their own database, so the gateway would wrongly report none. */
+const gatewayResources = async (
+  resource: string | undefined,
+  flags: ClusterFlags,
+  deps: CliDeps,
+): Promise<string[]> => {
+  const connection = (await import("../cluster.ts")).connect(
+    flags,
+    deps,
+    ", or the ledger by --database-url-file",
+  );
+  try {
+    const [namespace = connection.namespace, name] = resource?.split("/") ?? [];
+    const { client } = connection;
+    const one = name === undefined ? undefined : await client.get(fencedResourceKind, { namespace, name });
+    const items =
+      one === undefined
+        ? (await client.list(fencedResourceKind, { namespace })).items
+        : one.outcome === "absent"
+          ? []
+          : [one.object];
+    const names = items
+      .filter(({ spec }) => spec.boundary.gateway !== undefined)
+      .map(({ metadata }) => `${namespace}/${metadata.name}`);
+    if (names.length === 0)
+      throw new CliError(
+        "usage",
+        `no database is named, and ${resource === undefined ? `namespace ${namespace} has no` : `${resource} is not a`} FencedResource of type Gateway: give --database-url-file, or set FENCELINE_DATABASE_URL`,
+      );
+    if (resource === undefined)
+      deps.stderr.write(`fenceline: showing only Gateway resources in namespace ${namespace}\n`);
+    return names;
+  } finally {
+    await connection.close();
+  }
+};
+
+const inGateway = (send: SendJson, resources: readonly string[]): EffectSource => ({
+  ...overHttp(send),
+  async list(_resource, all) {
+    const items: EffectRecord[] = [];
+    for (const resource of resources) {
+      const answer = await send({
+        method: "GET",
+        path: `${effectsPath(resource)}?state=${all ? "all" : "open"}`,
+      });
+      items.push(...(read(answer) as { items: EffectRecord[] }).items);
+    }
+    return items;
+  },
+});
+
+export const withEffects = async <T>(
+  resource: string | undefined,
+  flags: DatabaseFlags & ClusterFlags,
+  deps: CliDeps,
+  use: (effects: EffectSource) => Promise<T>,
+): Promise<T> => {
+  const databases = namedDatabases(flags, deps.env);
+  const dev = useDev(deps, [...databases, flags.kubeconfig, flags.context], "--database-url-file");
+  if (dev === undefined && !databases.some(Boolean)) {
+    const resources = await gatewayResources(resource, flags, deps);
+    return withGateway(flags, resources[0] ?? "", deps, (send) => use(inGateway(send, resources)));
+  }
+  if (dev !== undefined && dev.databaseUrlFile === undefined) return use(inDev(deps));
+  const { databaseUrlFile } = dev ?? flags;
+  const named = databaseUrlFile === undefined ? flags : { ...flags, databaseUrlFile };
+  return withDatabase(named, deps, (database) => use(inDatabase(makePostgresLedger(database))));
+};
