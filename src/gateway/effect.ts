@@ -134,9 +134,13 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
         "a request was refused: the ledger does not answer",
       );
       return new ProblemError(
-        problem("store_unavailable", "the ledger is unavailable, and nothing was sent: retry with the same key", {
-          retryAfterMs: 1000,
-        }),
+        problem(
+          "store_unavailable",
+          "the ledger is unavailable, and nothing was sent: retry with the same key",
+          {
+            retryAfterMs: 1000,
+          },
+        ),
       );
     }
     const refusal = ledgerRefusal(error);
@@ -186,7 +190,10 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
       const first = await Promise.race([settled, passing.promise]);
       if ("error" in first) {
         if (ledgerRefusal(first.error)?.code === "stale_fencing_token")
-          log.warn({ resource, caller: admitted.caller, token: String(run.token), traceId: reply.request.id }, "rejected a request with a stale fencing token");
+          log.warn(
+            { resource, caller: admitted.caller, token: String(run.token), traceId: reply.request.id },
+            "rejected a request with a stale fencing token",
+          );
         throw refusalOf(first.error, gone);
       }
       if ("outcome" in first) return answerEffect(reply, { admitted, route, sent, ...first }, log);

@@ -61,7 +61,9 @@ export const missingKey = (keyFrom: readonly string[], given: string | undefined
 const scopeValue = ({ header: source, pattern, claims }: ScopeSource, header: string): string => {
   if (claims !== undefined) {
     const payload = jsonFields(() => Buffer.from(header.split(".")[1] ?? "", "base64url").toString());
-    const claim = claims.map((name) => payload(name)).find((value) => typeof value === "string" || typeof value === "number");
+    const claim = claims
+      .map((name) => payload(name))
+      .find((value) => typeof value === "string" || typeof value === "number");
     if (claim !== undefined) return String(claim);
     throw invalid(`${source}: cannot identify the account: send a JWT with ${claims.join(" or ")}`, source);
   }

@@ -41,7 +41,11 @@ export const sendOnce = async (
     const head = { status: answer.status, headers: endToEnd(answer.headers) };
     const evaluate = (fields: Fields): Sent => {
       const { end, conclusive } = classify(route, head, fields, isResend);
-      return { end: end === "rejected" && isRetryableRedirect(admitted, head) ? "undone" : end, conclusive, isResend };
+      return {
+        end: end === "rejected" && isRetryableRedirect(admitted, head) ? "undone" : end,
+        conclusive,
+        isResend,
+      };
     };
     const maxStoredBytes = admitted.spec.bodyLimitKiB * 1024;
     const needsBody =

@@ -16,7 +16,8 @@ let writes = 0;
 const mortal = {
   async query(text: string, values: unknown[]) {
     const isWrite = /effect_(claim|write)/.test(text);
-    if (isWrite) die(writes === 0 ? "before it claims the effect" : "with the response, before it is recorded");
+    if (isWrite)
+      die(writes === 0 ? "before it claims the effect" : "with the response, before it is recorded");
     const result = await pool.query(text, values);
     if (isWrite) writes += 1;
     if (isWrite) die(writes === 1 ? "after its claim, before the request" : "after it was recorded");
@@ -26,6 +27,7 @@ const mortal = {
 
 await runEffect(mortal, { resource, token: 42n }, { name: "charge", id: "1" }, async ({ key }) => {
   const answer = fetch(payments, { method: "POST", headers: { "idempotency-key": key } });
-  if (point === "while it waits for the response") setTimeout(() => die("while it waits for the response"), 1000);
+  if (point === "while it waits for the response")
+    setTimeout(() => die("while it waits for the response"), 1000);
   return (await answer).json();
 });

@@ -174,7 +174,8 @@ describe("runEffect", () => {
     const fence = { resource: guarded.resource, token: 42n };
     const pay = (effect: object, send: unknown = post, options = {}) =>
       runEffect(pool, fence, effect as EffectOf, send as typeof post, options);
-    for (const id of [undefined, "undefined", "null", "[object Object]", "", 7])
+    await expect(pay({ name: "charge", id: 7 })).rejects.toThrow("must be a string, got number");
+    for (const id of [undefined, "undefined", "null", "[object Object]", ""])
       await expect(pay({ name: "charge", id })).rejects.toThrow(
         "for example the number of an order, and not",
       );

@@ -27,6 +27,8 @@ export const startDevGateway = async (home: string, upstream: string, ...flags: 
     "fenceline-authorization": `Bearer ${await readFile(found.tokenFile, "utf8")}`,
   });
   return {
+    /** Includes one line for each event. */
+    output: () => run.stdout(),
     acquire: () => acquire(client, "shop/orders", { waitMs: 20_000 }),
     /** Under a token, for the order `id`. */
     pay: (id: string, token: bigint) =>

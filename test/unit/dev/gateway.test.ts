@@ -55,8 +55,8 @@ test("one owner pays, the next is told what that one left, and people find out",
   // A grant makes the controller check the boundary now.
   await (await dev.acquire()).release();
   await expect
-    .poll(described, { timeout: 60_000 })
-    .toMatch(/EffectReconciled .*POST:charges\/2 was reconciled/);
+    .poll(dev.output, { timeout: 60_000 })
+    .toMatch(/EffectReconciled.*POST:charges\/2 was reconciled/);
   await dev.stop();
 });
 

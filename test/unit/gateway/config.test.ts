@@ -61,8 +61,11 @@ test("the command line starts it, and asks for its configuration", async () => {
   expect(await cli(["gateway"])).toMatchObject({ code: 2, stderr: expect.stringContaining("--config") });
 });
 
-test.each(["guides/gateway.md", "reference/gateway-profiles.md"])("the route profile in %s is valid", async (page) => {
-  const text = await readFile(path.join(import.meta.dirname, "../../../docs", page), "utf8");
-  const [example = ""] = /^profiles:[^`]*routes:[^`]*/m.exec(text) ?? [];
-  expect(Object.keys((await read(least + example)).profiles)).toHaveLength(1);
-});
+test.each(["guides/gateway.md", "reference/gateway-profiles.md"])(
+  "the route profile in %s is valid",
+  async (page) => {
+    const text = await readFile(path.join(import.meta.dirname, "../../../docs", page), "utf8");
+    const [example = ""] = /^profiles:[^`]*routes:[^`]*/m.exec(text) ?? [];
+    expect(Object.keys((await read(least + example)).profiles)).toHaveLength(1);
+  },
+);

@@ -57,7 +57,9 @@ test("each account and mode has its own effect, which survives rotating the API 
 
 test("the PayPal merchant comes from the claims of the assertion", async () => {
   const { post } = await startScripted("paypal");
-  expect(await post("/a", { "paypal-auth-assertion": "e30.e30." })).toMatchObject({ code: "invalid_request" });
+  expect(await post("/a", { "paypal-auth-assertion": "e30.e30." })).toMatchObject({
+    code: "invalid_request",
+  });
   const pay = (iss: string, merchant: string) =>
     post("/a", { "paypal-auth-assertion": `e30.${btoa(JSON.stringify({ iss, payer_id: merchant }))}.` });
   expect([await pay("old", "A"), await pay("old", "B"), await pay("new", "B")]).toMatchObject([

@@ -168,5 +168,10 @@ test("a stale request is logged with its caller and trace", async () => {
   const { post } = await startScripted("none", [], { log: { ...silentLogger, warn } });
   const traceId = "a".repeat(32);
   await post("/a", { "fencing-token": "41", traceparent: `00-${traceId}-${"b".repeat(16)}-01` });
-  expect(warn.mock.calls[0]?.[0]).toEqual({ resource: "shop/orders", caller: "worker", token: "41", traceId });
+  expect(warn.mock.calls[0]?.[0]).toEqual({
+    resource: "shop/orders",
+    caller: "worker",
+    token: "41",
+    traceId,
+  });
 });

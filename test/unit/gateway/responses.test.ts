@@ -37,7 +37,8 @@ test("no redirect or page link leads a client out of the upstream", async () => 
   await using other = await startUpstream();
   const location = `${other.url}/a`;
   const { gateway } = await startScripted("none", [
-    [307, { location }], [308, { location }],
+    [307, { location }],
+    [308, { location }],
     [303, { location }],
     [302, { location }],
     [200, { link: `<${location}>; rel="next"` }],
