@@ -119,7 +119,9 @@ describe.each([
     expect(sent.body === long).toBe(true);
     const digest = createHash("sha256").update(long).digest("base64");
     expect(await gateway.ask("POST", "/long.html", key)).toMatchObject({
-      headers: { "fenceline-body": "not kept", "repr-digest": `sha-256=:${digest}:` },
+      code: "effect_expired",
+      body: expect.stringContaining(digest),
+      headers: { "fenceline-body": "not kept" },
     });
   });
 
