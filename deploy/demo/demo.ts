@@ -3,7 +3,6 @@
  * the write that the first one makes when it resumes.
  */
 import { parseArgs } from "node:util";
-import { runLocally } from "./local.ts";
 import { indented, step, Stopped, trapInterrupts } from "./screen.ts";
 
 const help = `npm run demo -- [--kind [--keep] | --cluster [--setup]]
@@ -39,6 +38,7 @@ const main = async (): Promise<number> => {
     await runOnKind(values.keep);
     return 0;
   }
+  const { runLocally } = await import("./local.ts");
   await runLocally();
   step("Done. All demo processes and files have been removed");
   indented("Next: npx fenceline dev, or run the demo in pods with npm run demo -- --kind");
