@@ -320,7 +320,15 @@ export const intendEffect = async (transaction: object, fence: Fence, effect: Ef
     throw reused(`${write.resource} ${write.name}/${write.id}`);
 };
 
-/** Lists a resource's effects that have no known outcome, newest first. A previous holder may have left them. */
+/**
+ * Lists a resource's effects that have no known outcome, newest first. A previous holder may have left them.
+ *
+ * @throws Error if the ledger cannot be read.
+ * @example
+ * ```ts
+ * for (const { name, id, state } of await openEffects(pool, "shop/orders")) console.log(name, id, state);
+ * ```
+ */
 export const openEffects = async (database: object, resource: string): Promise<OpenEffect[]> =>
   (await makePostgresLedger(queryableOf(database)).list({ resource, open: true })).map((entry) => ({
     name: entry.name,

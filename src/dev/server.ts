@@ -187,8 +187,13 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     issuer: await clusterIdentity(client),
     exempt: (where) => options.keep !== undefined || (own?.embedded === true && where === own.where),
   });
-  await using unlessServing = new AsyncDisposableStack();
-  unlessServing.defer(() => cleanup.restoreAll());
+  // Not an AsyncDisposableStack: the test kit also runs on Node 22, which has none.
+  await using startup = {
+    complete: false,
+    async [Symbol.asyncDispose]() {
+      if (!this.complete) await cleanup.restoreAll();
+    },
+  };
   if (own !== undefined) await cleanup.record({ ...own, installs: true });
   const scratch = makeScratch();
   const effects = await openDevEffects({
@@ -286,8 +291,8 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     }
   })();
   serving.onStop("effects", 1_000, () => effects.close());
-  const onExit = unlessServing.move();
-  serving.onStop("databases", 60_000, () => onExit.disposeAsync());
+  startup.complete = true;
+  serving.onStop("databases", 60_000, () => cleanup.restoreAll());
   serving.onStop("files", 1_000, () => {
     ending.abort();
     for (const [file] of files) rmSync(file, { force: true });

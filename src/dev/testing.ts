@@ -1,7 +1,4 @@
-/**
- * For the tests of programs that hold rights: Fenceline in the process of the test, with a clock that can be moved, and
- * with the faults that matter. Needs no network, no database and no cluster.
- */
+/** The test kit: an in-process Fenceline with a movable clock and fault injection. It needs no database or cluster. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -18,47 +15,57 @@ import type { ScratchRow } from "./row.ts";
 import { sqlstates } from "./scratch.ts";
 import { runServer } from "./server.ts";
 
-/** Of the server that a test starts. */
+/** Options of {@link startDev}. */
 export interface DevOptions {
-  /** Lease of resources that nobody declared; they are made on first use. Default 15. */
+  /** Lease duration of undeclared resources, which are created on first use. Default: 15. */
   leaseSeconds?: number;
-  /** Manifests that are applied before it serves, as by `fenceline dev -f`. */
+  /** Manifests to apply at startup, as with `fenceline dev -f`. */
   files?: readonly string[];
   /** YAML file with custom gateway profiles, as for `fenceline dev --profiles`. */
   profilesFile?: string;
 }
 
-/** `holder` is a label, or `namespace/name` of what it holds now. Rejects where there is no such one. */
+/** A running test server. `holder` is a label, or the `namespace/name` it holds; an unknown holder is an error. */
 export interface TestServer extends AsyncDisposable {
-  /** The coordinator, its authority and a token: what programs in other processes are given. */
+  /** The coordinator's URL. Pass it to other processes with `caFile` and `tokenFile`. */
   readonly server: string;
   readonly caFile: string;
   readonly tokenFile: string;
-  /** For the environment of child processes: `connect()` and `fenceline exec` find this server by it. */
+  /** Environment variables that point `connect()` and `fenceline exec` in child processes at this server. */
   readonly env: { readonly FENCELINE_DEV: string };
-  /** A client of it. What is still held at the end is given back. */
+  /** Creates a client. Its leases are released when the server closes. */
   connect(): Client;
-  /** Moves the clock of the coordinator: leases run out that are not renewed meanwhile. */
+  /** Advances the coordinator's clock. Leases that are not renewed meanwhile expire. */
   advance(ms: number): Promise<void>;
-  /** As a process that was frozen: its lease is not renewed any more, and it goes on in good faith. */
+  /** Simulates a frozen process: the lease is no longer renewed, and the holder does not notice. */
   pause(holder: string): Promise<void>;
   /** Ends `pause` and `cut`. */
   resume(holder: string): Promise<void>;
-  /** None of its calls gets through. */
+  /** Drops all of the holder's requests. */
   cut(holder: string): Promise<void>;
-  /** Its lease runs out within a second, unless it is renewed. */
+  /** Expires the lease within a second, unless it is renewed. */
   expire(holder: string): Promise<void>;
-  /** Its next call is carried out, and the answer is lost. */
+  /** Processes the holder's next request but drops the response. */
   loseAnswer(holder: string): Promise<void>;
-  /** A write to the scratch boundary. Rejects with a `FenceRefusal`, as the guard in PostgreSQL makes `withFence` do. */
+  /** Writes to the scratch boundary. Rejects with a `FenceRefusal`, as `withFence` does. */
   write(holding: { resource: string; token: bigint }, value: string): Promise<void>;
-  /** What the scratch boundary holds for a resource. */
+  /** Reads a resource's value from the scratch boundary. */
   read(resource: string): ScratchRow;
-  /** Ends it. `await using` does that by itself. */
+  /** Stops the server. `await using` calls this automatically. */
   close(): Promise<void>;
 }
 
-/** Starts it; resolves when it serves. */
+/**
+ * Starts Fenceline inside the test process, and resolves when it is ready.
+ *
+ * @throws TypeError if `leaseSeconds` is not an integer from 3 to 3600.
+ * @throws Error if a manifest is unreadable or invalid.
+ * @example
+ * ```ts
+ * await using dev = await startDev();
+ * const holding = await acquire(dev.connect(), "shop/orders");
+ * ```
+ */
 export const startDev = async ({
   leaseSeconds = 15,
   files = [],
