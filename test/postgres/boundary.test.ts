@@ -135,3 +135,16 @@ test("a trigger that asks for a right which the probe has not is named as what i
   await db.admin.query("grant insert on public.audit to fenceline_prober");
   expect(await boundary.verify()).toEqual({ outcome: "proven" });
 });
+
+test("verifies the guard when the first grant arrives during verification", async () => {
+  const { resource } = await db.guarded();
+  const racing: Database = {
+    ...database,
+    async run(statement, options) {
+      if (statement.text.includes("from fenceline.probe(")) await db.advance(resource, 1);
+      return database.run(statement, options);
+    },
+  };
+  expect(await boundaryOf(resource, undefined, racing).verify()).toEqual({ outcome: "proven" });
+  expect(await db.mark(resource)).toMatchObject({ granted: "1" });
+});

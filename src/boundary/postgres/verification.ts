@@ -48,11 +48,16 @@ const look = async (
   return set && { ...set, bypasses: await findBypasses(database, resource, tables) };
 };
 
-/** Before the first grant there is no older token: the one below is none at all. */
+/**
+ * Before the first grant no lower token exists, so the guard reports the probe's stale token as missing. The first grant
+ * can also arrive between reading `granted` and probing, so the ordinary rejection is always valid.
+ */
 const proves = (probed: Probed, granted: string, closed: boolean): boolean => {
-  const stale = granted === noToken.toString() ? "FNC02" : closed ? "FNC07" : "FNC01";
+  const stale = [closed ? "FNC07" : "FNC01", ...(granted === noToken.toString() ? ["FNC02"] : [])];
   return (
-    probed.missing === "FNC02" && probed.stale === stale && probed.current === (closed ? "FNC07" : "00000")
+    probed.missing === "FNC02" &&
+    stale.includes(probed.stale) &&
+    probed.current === (closed ? "FNC07" : "00000")
   );
 };
 
