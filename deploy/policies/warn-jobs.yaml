@@ -49,8 +49,10 @@ spec:
       message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
       message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
-    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
+    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
       message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/gateway'].orValue('').split(',').map(name, name.trim()).filter(name, name != '').all(name, name in variables.resources)
+      message: "its pods will be refused: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
       message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']

@@ -104,6 +104,11 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
     readPod: makePodReader({ http, clock }),
     stopsOnLoss: config.onLoss === "Terminate" && ![...config.probeTargets.values()].includes(null),
   });
+  const followGrants =
+    config.gateway &&
+    (await (
+      await import("./gateway-urls.ts")
+    ).openGatewayUrls(config.gateway, { ...config, holds, saved, log }));
   const lifecycle = makeLifecycle({
     clock,
     log,
@@ -116,6 +121,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
   });
   lifecycle.onStop("rights", releaseBoundMs, () => podHolds.end());
   podHolds.start();
+  followGrants?.();
   const [local, probes] = await Promise.all([
     serveLocalApi(config.localPort, { podHolds, task, clock, moments }),
     serveProbes(config, podHolds, log),

@@ -116,7 +116,11 @@ describe("the surface that users meet", () => {
     expect(probePaths).toEqual({ startup: "/startupz", live: "/livez" });
     expect(startedPath("app")).toBe("/started/app");
     expect([appDir, stateDir]).toEqual(["/var/run/fenceline", "/var/lib/fenceline"]);
-    expect(appEnv).toEqual({ dir: "FENCELINE_DIR", agentUrl: "FENCELINE_AGENT_URL" });
+    expect(appEnv).toEqual({
+      dir: "FENCELINE_DIR",
+      agentUrl: "FENCELINE_AGENT_URL",
+      gatewayUrl: "FENCELINE_GATEWAY_URL",
+    });
     expect([waits, lossActions]).toEqual([
       ["Block", "Fail", "Start", "Skip"],
       ["Terminate", "Report"],

@@ -17,6 +17,8 @@ export const gateArgs = ["agent", "gate"] as const;
 export const localPort = 7473;
 /** On every address: health only, for the kubelet. */
 export const probePort = 7474;
+/** On 127.0.0.1: the gateway base URL of the first grant. Later grants use higher ports. */
+export const firstGatewayPort = 27_475;
 
 export const probePaths = {
   /** Answers when the app may start, and not before. */
@@ -53,7 +55,11 @@ export const probeVariable = (container: string): string =>
   `FENCELINE_LIVENESS_${container.toUpperCase().replaceAll("-", "_")}`;
 
 /** What an app finds in its environment. */
-export const appEnv = { dir: "FENCELINE_DIR", agentUrl: "FENCELINE_AGENT_URL" } as const;
+export const appEnv = {
+  dir: "FENCELINE_DIR",
+  agentUrl: "FENCELINE_AGENT_URL",
+  gatewayUrl: "FENCELINE_GATEWAY_URL",
+} as const;
 
 export const waits = ["Block", "Fail", "Start", "Skip"] as const;
 export type Wait = (typeof waits)[number];
@@ -102,6 +108,12 @@ export const agentEnv = {
   localPort: "FENCELINE_LOCAL_PORT",
   /** Default {@link probePort}. */
   probePort: "FENCELINE_PROBE_PORT",
+  /** Resources that get a gateway base URL, separated by commas. Default: none. */
+  gatewayResources: "FENCELINE_GATEWAY_RESOURCES",
+  /** `https://host:port` of the gateway. Required only with gateway resources. */
+  gatewayServer: "FENCELINE_GATEWAY_SERVER",
+  /** Default {@link firstGatewayPort}. */
+  gatewayPort: "FENCELINE_GATEWAY_PORT",
   /** debug, info, warn or error; default info. */
   logLevel: "FENCELINE_LOG_LEVEL",
 } as const;
@@ -127,6 +139,7 @@ export interface AgentConfig {
   probeTargets: ReadonlyMap<string, ProbeTarget | null>;
   localPort: number;
   probePort: number;
+  gateway: { server: string; resources: readonly string[]; firstPort: number } | undefined;
   logLevel: "debug" | "info" | "warn" | "error";
 }
 
@@ -222,6 +235,14 @@ export const readAgentConfig = (env: Environment): AgentConfig => {
     probeTargets: readProbeTargets(env),
     localPort: whole(agentEnv.localPort, 0, 65_535) ?? localPort,
     probePort: whole(agentEnv.probePort, 0, 65_535) ?? probePort,
+    gateway:
+      given(agentEnv.gatewayResources) === undefined
+        ? undefined
+        : {
+            server: required(agentEnv.gatewayServer),
+            resources: readResources(required(agentEnv.gatewayResources)),
+            firstPort: whole(agentEnv.gatewayPort, 1, 65_535) ?? firstGatewayPort,
+          },
     logLevel: oneOf(agentEnv.logLevel, ["debug", "info", "warn", "error"], "info"),
   };
 };

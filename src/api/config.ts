@@ -75,6 +75,11 @@ const injection = z.strictObject({
     .string()
     .regex(/^https:\/\/[^/@?#\s]+$/, { error: serverMessage })
     .describe("Where agents find the coordinator: `https://host:port`."),
+  gateway: z
+    .string()
+    .regex(/^https:\/\/[^/@?#\s]+$/, { error: "give https://host:port of the gateway" })
+    .optional()
+    .describe("Where agents find the gateway. If unset, pods that request a gateway base URL are rejected."),
   cpu: quantity(readCpu, cpuMessage).prefault("20m").describe("What an agent requests."),
   memory: quantity(readMemory, memoryMessage)
     .prefault("96Mi")

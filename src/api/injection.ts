@@ -16,6 +16,7 @@ export const podAnnotations = {
   containers: containersAnnotation,
   proxies: proxiesAnnotation,
   yieldAfter: `${group}/yield-after`,
+  gateway: `${group}/gateway`,
   agentCpu: `${group}/agent-cpu`,
   agentMemory: `${group}/agent-memory`,
 } as const;

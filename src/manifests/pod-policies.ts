@@ -193,6 +193,10 @@ const common: Validation[] = [
     expression: `variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith(${cel(`${group}/`)}) || key in ${notes})`,
     message: `${refused}: an annotation ${group}/… of the pod template is not known, is it misspelt?`,
   },
+  {
+    expression: `${names(podAnnotations.gateway)}.all(name, name in variables.resources)`,
+    message: `${refused}: ${podAnnotations.gateway} of the pod template must list resources from ${podAnnotations.resources}`,
+  },
   oneOf(podAnnotations.onLoss, lossActions),
   oneOf(podAnnotations.wait, waits),
   noted(

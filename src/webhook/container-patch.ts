@@ -132,6 +132,7 @@ export const patchFenced = (
   member: PodMember<Container>,
   options: PodOptions,
   agentCpuLimit: number,
+  extraVariables: typeof appVariables,
 ): ContainerPatch => {
   const { container, role } = member;
   const path = pathTo(member);
@@ -141,7 +142,7 @@ export const patchFenced = (
       appMount.name,
       startGateMount.name,
     ]),
-    ...setEntries(`${path}/env`, container.env, appVariables),
+    ...setEntries(`${path}/env`, container.env, [...appVariables, ...extraVariables]),
   ];
   // Kubernetes allows neither hooks nor probes on ordinary init containers.
   if (role === "init") return { operations };

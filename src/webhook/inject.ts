@@ -16,6 +16,7 @@ import { patchAgent, selectLeading } from "./agent-patch.ts";
 import { sizeAgent } from "./agent-resources.ts";
 import { checkConflicts } from "./conflicts.ts";
 import { patchFenced, patchSkip } from "./container-patch.ts";
+import { gatewayVariables } from "./gateway-url.ts";
 import { type Operation, setEntries } from "./json-patch.ts";
 import { initContainers, type InjectionSettings, volumeNames, volumes } from "./patch-parts.ts";
 import { InjectionRefused, readPodOptions } from "./pod-options.ts";
@@ -47,10 +48,11 @@ const plan = (
     (member) =>
       options.wait === "Skip" && ["init", "application"].includes(member.role) && !leading.includes(member),
   );
+  const gateway = gatewayVariables(pod, options, settings);
   const fenced = members
     .filter((member) => member.fenced)
-    .map((member) => patchFenced(member, options, resources.cpuLimit));
-  const variables = fenced.flatMap((each) => each.variables ?? []);
+    .map((member) => patchFenced(member, options, resources.cpuLimit, gateway.container(member.container)));
+  const variables = [...gateway.agent, ...fenced.flatMap((each) => each.variables ?? [])];
   const neededVolumes = volumes.filter(
     ({ name }) => name !== volumeNames.startGate || options.wait !== "Start",
   );

@@ -32,6 +32,8 @@ export interface InjectionSettings {
   imagePullPolicy: "Always" | "IfNotPresent" | "Never";
   /** `https://host:port` of the coordinator's Service. */
   server: string;
+  /** `https://host:port` of the gateway's Service, if one is installed. */
+  gateway?: string | undefined;
   logLevel: "debug" | "info" | "warn" | "error";
   /** Of the agent, where the pod says nothing: thousandths of a core, and MiB. */
   cpu: number;

@@ -249,6 +249,7 @@ describe("whoever applies it is warned", () => {
     [{ wait: "Skip" }, { initContainers: [{ name: "first", image: "i:1" }], containers: [held] }],
     [{ containers: "other" }],
     [{ containers: " , " }],
+    [{ gateway: "true" }],
     [{ "agent-cpu": "5m" }],
     [{ "agent-cpu": "1.001" }],
     [{ "agent-cpu": "one" }],

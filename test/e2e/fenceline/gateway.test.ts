@@ -8,6 +8,7 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { helm, installed, release, upgrade } from "../../support/e2e/installation.ts";
 import { startReachable } from "../../support/e2e/shop.ts";
 import { fencedDatabase } from "../../support/postgres/world.ts";
+import { fenceline } from "../../unit/cli/fenceline.ts";
 
 const lab = sharedNodes();
 const image = `${repository}:0.1.0`;
@@ -42,9 +43,74 @@ const worker = `
   await ask("POST", { "Fencing-Token": token, "Idempotency-Key": "4711" });
   await ask("POST", { "Fencing-Token": String(BigInt(token) - 1n), "Idempotency-Key": "4712" });
   await ask("GET", {});
+  for (const key of ["4711", "4713"]) {
+    const init = { method: "POST", headers: { "Idempotency-Key": key } };
+    const response = await fetch(process.env.FENCELINE_GATEWAY_URL + "/charges", init);
+    console.log("base URL", response.headers.get("Fenceline-Effect"), await response.text());
+  }
 `;
 
-test("a payment that a pod sends twice is made once, and one under an old token never", async () => {
+/** Its first run releases the lease and fails. The second run calls the first one's base URL, then its own. */
+const restarting = `
+  import { existsSync, readFileSync, writeFileSync } from "node:fs";
+  const url = readFileSync(process.env.FENCELINE_DIR + "/payments/gateway-url", "utf8");
+  if (!existsSync("/scratch/url")) {
+    writeFileSync("/scratch/url", url);
+    await fetch(process.env.FENCELINE_AGENT_URL + "/v1/holdings/payments/release", { method: "POST" });
+    process.exit(1);
+  }
+  for (const base of [readFileSync("/scratch/url", "utf8"), url]) {
+    const response = await fetch(base + "/charges", { method: "POST", headers: { "Idempotency-Key": "4714" } });
+    const body = await response.json();
+    console.log(body.code ?? body);
+  }
+`;
+
+const runRestartingPod = async (namespace: string): Promise<string> => {
+  const volumeMounts = [{ name: "scratch", mountPath: "/scratch" }];
+  await lab.apply({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: {
+      name: "restarting",
+      namespace,
+      labels: { "fenceline.dev/inject": "true" },
+      annotations: { "fenceline.dev/resources": "payments", "fenceline.dev/gateway": "payments" },
+    },
+    spec: {
+      restartPolicy: "OnFailure",
+      securityContext,
+      containers: [{ name: "worker", image, command: node(restarting), volumeMounts }],
+      volumes: [{ name: "scratch", emptyDir: {} }],
+    },
+  });
+  const pod = ["pod/restarting", "-n", namespace];
+  await lab.kubectl(["wait", ...pod, "--for=jsonpath={.status.phase}=Succeeded", "--timeout=90s"]);
+  return lab.kubectl(["logs", ...pod, "-c", "worker"]);
+};
+
+/** Pays from outside the cluster, through port-forwards to the coordinator and the gateway. */
+const payWithExec = async (namespace: string) => {
+  const pay = `
+    const init = { method: "POST", headers: { "Idempotency-Key": "4715" } };
+    console.log(await (await fetch(process.env.FENCELINE_GATEWAY_URL + "/charges", init)).text());
+  `;
+  const access = ["--kubeconfig", lab.kubeconfig, "--context", lab.context, "--service-account", "default"];
+  const run = fenceline([
+    "exec",
+    "--resource",
+    `${namespace}/payments`,
+    ...access,
+    "--gateway",
+    "--",
+    ...node(pay),
+  ]);
+  return { code: await run.ended, stdout: run.stdout(), stderr: run.stderr() };
+};
+
+test("a payment that a pod sends twice is made once, and one under an old token never", {
+  timeout: 360_000,
+}, async () => {
   await installed(lab);
   await using server = await startReachable(inject("postgres"));
   await using db = await fencedDatabase(server);
@@ -111,7 +177,7 @@ test("a payment that a pod sends twice is made once, and one under an old token 
         template: {
           metadata: {
             labels: { "fenceline.dev/inject": "true" },
-            annotations: { "fenceline.dev/resources": "payments" },
+            annotations: { "fenceline.dev/resources": "payments", "fenceline.dev/gateway": "payments" },
           },
           spec: {
             restartPolicy: "Never",
@@ -140,7 +206,11 @@ test("a payment that a pod sends twice is made once, and one under an old token 
       "POST 201 replayed",
       "POST 409 stale_fencing_token",
       "GET 200 1",
+      "base URL replayed 1",
+      "base URL sent 2",
     ]);
+    expect((await runRestartingPod(namespace)).trim().split("\n")).toEqual(["lost", "3"]);
+    expect(await payWithExec(namespace)).toMatchObject({ code: 0, stdout: "4\n" });
     // Its guard was seen to refuse.
     const proven = "--for=jsonpath={.status.guarantee}=Idempotent";
     await lab.kubectl(["wait", "fr/payments", "-n", namespace, proven, "--timeout=60s"]);

@@ -43,6 +43,7 @@ it("the agent process loads its own few modules, no library, and nothing that sp
 
   const files = urls.filter((url) => url.startsWith("file:"));
   expect(files.filter((url) => url.includes("/node_modules/"))).toEqual([]);
+  expect(files.filter((url) => /\/gateway-[a-z]+\.ts$/.test(url))).toEqual([]);
   const folders = files.map((url) => /\/src\/(?:([a-z]+)\/)?[^/]+$/.exec(url)?.[1] ?? "");
   expect([...new Set(folders)].toSorted()).toEqual(["", "agent", "api", "core", "holder", "runtime"]);
   const api = files.filter((url) => url.includes("/src/api/")).map((url) => url.split("/").at(-1));
