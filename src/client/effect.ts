@@ -23,7 +23,7 @@ import { fenceRefusal } from "./refusal.ts";
 import { olderSchema } from "./sql-errors.ts";
 import { isInTransaction } from "./transaction.ts";
 
-/** Why an effect did not come to a recorded success. */
+/** Why a call did not return a recorded success. */
 export type EffectCode =
   | "effect_rejected"
   | "effect_unknown"
@@ -33,11 +33,11 @@ export type EffectCode =
   | "effect_not_recorded"
   | "idempotency_key_reused";
 
-/** The effect was not carried out by this call. `code` says what is known of it. */
+/** The call did not return a recorded success. `code` gives what is known about the effect. */
 export class EffectError extends FencelineError {
   override readonly name = "EffectError";
   readonly code: EffectCode;
-  /** What the other side said, where it said something. */
+  /** The provider's response, if there was one. */
   readonly answer: unknown;
   constructor(code: EffectCode, message: string, answer?: unknown, cause?: unknown) {
     super(message, { cause });
@@ -46,7 +46,7 @@ export class EffectError extends FencelineError {
   }
 }
 
-/** Thrown by `send`: the other side looked at it and said no, and nothing happened there. */
+/** Throw this from `send` when the provider rejected the request and changed nothing. */
 export class Rejected extends FencelineError {
   override readonly name = "Rejected";
   readonly code = "rejected";
@@ -63,7 +63,7 @@ export class Rejected extends FencelineError {
   }
 }
 
-/** Thrown by `send`: surely nothing happened, as where no connection was made. The next call sends it again. */
+/** Throw this from `send` when the request certainly had no effect. The next call sends it again. */
 export class NotSent extends FencelineError {
   override readonly name = "NotSent";
   readonly code = "not_sent";
@@ -72,61 +72,61 @@ export class NotSent extends FencelineError {
   }
 }
 
-/** Which act it is: for ever the same, whoever tries it and how often. */
+/** Identifies an effect. It must be the same for every holder and attempt. */
 export interface EffectOf {
-  /** What is done, as `charge`: up to 128 characters without a slash. */
+  /** The operation, such as `charge`: up to 128 characters, without a slash. */
   name: string;
-  /** Your own word for which one, as the number of an order: up to 255 characters. Never a time, token or attempt. */
+  /** Your identifier, such as an order number: up to 255 characters. Never a time, token or attempt. */
   id: string;
-  /** What makes it this one, as amount and currency: JSON. The same name with other fields is refused. */
+  /** JSON that describes the effect, such as amount and currency. Reusing an id with other fields is rejected. */
   fields?: unknown;
 }
 
-/** How an effect is sent, and how long its answer is kept. */
+/** Controls resending, waiting and retention. */
 export interface EffectOptions {
-  /** Milliseconds to wait for another one that is sending it. Default 30,000: longer than a dead sender is waited for. */
+  /** How long to wait for another sender. Default 30,000 ms, which is long enough to detect a dead one. */
   waitMs?: number;
-  /** For how long the other side takes a repeated key for the same request, in milliseconds. Default 0: it does not. */
+  /** How long the provider deduplicates a key, in milliseconds. Default 0: never resend. */
   honouredForMs?: number;
-  /** Sends an effect anew that was rejected, with a new key. */
+  /** Sends a rejected effect again, with a new key. */
   again?: boolean;
-  /** How long the answer is kept, in milliseconds. Default 30 days. Longer than that only the end is known. */
+  /** How long the result is stored, in milliseconds. Default 30 days. The outcome is kept after that. */
   keepMs?: number;
-  /** Ends the wait. What was sent is waited for all the same. */
+  /** Aborts waiting. A request that was already sent is still awaited. */
   signal?: AbortSignal;
 }
 
 /** An effect that succeeded, now or in an earlier call. */
 export interface Effected<Result> {
   value: Result;
-  /** The answer of an earlier call. */
+  /** Whether the value was recorded by an earlier call. */
   replayed: boolean;
-  /** By which the other side knows it. */
+  /** The idempotency key that the provider received. */
   key: string;
 }
 
-/** An effect whose end nobody knows yet. */
+/** An effect without a known outcome. */
 export interface OpenEffect {
   name: string;
   id: string;
   /** `intended`, `sent` or `unknown`. */
   state: EffectState;
-  /** Under which it was sent last. */
+  /** The token of the latest send. */
   token: bigint | undefined;
 }
 
 const dayMs = 86_400_000;
-/** A sender that was silent for this long is gone. */
+/** A sender without a heartbeat for this long is considered dead. */
 const leaseMs = 15_000;
-/** Of an answer that is kept, as JSON. */
-const answerMost = 65_536;
-/** What is left of the other side's memory when the last resend leaves: clocks differ, requests take time. */
+/** Maximum length of a stored result, as JSON. */
+const maxResultLength = 65_536;
+/** The share of the provider's key lifetime used for resends. The rest allows for clock skew and latency. */
 const margin = 0.9;
 
-/** What JSON can say and PostgreSQL cannot keep: NUL, and half a character. */
+/** Valid JSON that PostgreSQL cannot store: NUL and unpaired surrogates. */
 const unkeepable = /(?<!\\)(?:\\\\)*\\u(?:0000|d[89a-f])/;
 
-/** JSON as it will be read again, or why it is not kept. Never throws: the other side has done it by now. */
+/** Returns the result to store, or why it cannot be stored. Never throws, because the effect has happened. */
 const kept = (value: unknown): { value?: unknown } | { tooLong: number } | { notJson: true } => {
   let text: string | undefined;
   try {
@@ -136,7 +136,7 @@ const kept = (value: unknown): { value?: unknown } | { tooLong: number } | { not
   }
   if (text === undefined) return {};
   if (unkeepable.test(text)) return { notJson: true };
-  return text.length > answerMost ? { tooLong: text.length } : { value: JSON.parse(text) };
+  return text.length > maxResultLength ? { tooLong: text.length } : { value: JSON.parse(text) };
 };
 
 const valueOf = (answer: Answer): unknown =>
@@ -164,7 +164,7 @@ const checked = ({ resource, token }: Fence, { name, id }: EffectOf): EffectName
 const reused = (called: string): EffectError =>
   new EffectError(
     "idempotency_key_reused",
-    `${called} stands for something else already: its fields were others; give this one an id of its own`,
+    `${called} already exists with different fields: use another id only if this is a separate operation`,
   );
 
 const ageOf = (milliseconds: number): string => `${Math.round(milliseconds / 1000)} s ago`;
@@ -183,25 +183,25 @@ const known = <Result>(entry: LedgerEntry, called: string, cause: unknown): Effe
       )
         throw new EffectError(
           "effect_expired",
-          `${called} was done before, and its answer is not kept: go on without it`,
+          `${called} already succeeded, and its result is not stored: continue without it`,
         );
       return { value: valueOf(answer) as Result, replayed: true, key };
     }
     case "rejected":
       throw new EffectError(
         "effect_rejected",
-        `${called} was rejected before: to send it anew, pass again: true`,
+        `${called} was rejected before: to resend it, pass again: true`,
         valueOf(effect.answer),
       );
     case "compensated":
       throw new EffectError(
         "effect_compensated",
-        `${called} was done and taken back (${effect.decision?.reason ?? "no reason"})`,
+        `${called} succeeded and was compensated (${effect.decision?.reason ?? "no reason"})`,
       );
     case "unknown":
       throw new EffectError(
         "effect_unknown",
-        `nobody knows whether ${called} was done: sent under token ${sender?.token ?? "?"}, without an answer since ${ageOf(changedMs)}; look on the other side for key ${key}, then: fenceline effects show ${entry.resource} ${entry.name}/${entry.id}`,
+        `the outcome of ${called} is unknown: sent under token ${sender?.token ?? "?"}, last updated ${ageOf(changedMs)}; check the provider for key ${key}, then: fenceline effects show ${entry.resource} ${entry.name}/${entry.id}`,
         undefined,
         cause,
       );
@@ -237,7 +237,7 @@ export const runEffect = async <Result>(
     throw new TypeError(
       `${called}: runEffect cannot run in a transaction, because a rollback would erase its record: pass a pool, or use intendEffect`,
     );
-  // Found out later it would be an effect of which nobody knows.
+  // Failing after the claim would leave the outcome unknown.
   if (typeof send !== "function") throw new TypeError(`${called}: runEffect needs a function that sends it`);
   if (![waitMs, honouredForMs, keepMs].every((ms) => typeof ms === "number" && ms >= 0))
     throw new TypeError(`${called}: waitMs, honouredForMs and keepMs are milliseconds`);
@@ -276,13 +276,13 @@ export const runEffect = async <Result>(
     case "known":
       return known(done.entry, called, thrown);
     case "in_flight":
-      throw new EffectError("effect_in_flight", `${called} is being sent by another one: ask again`);
+      throw new EffectError("effect_in_flight", `${called} is being sent by another caller: retry later`);
     case "reused":
       throw reused(called);
     case "unrecorded":
       throw new EffectError(
         "effect_not_recorded",
-        `${called} ended as ${done.sent.end}, but the ledger does not answer: others will take it for unknown`,
+        `${called} ended as ${done.sent.end}, but the ledger did not respond: other callers will see an unknown outcome`,
         result?.value,
         thrown,
       );
@@ -293,7 +293,7 @@ export const runEffect = async <Result>(
         throw new EffectError("effect_rejected", `${called} was rejected`, thrown.answer, thrown);
       throw new EffectError(
         "effect_unknown",
-        `nobody knows whether ${called} was done: look on the other side for key ${done.key}, then: fenceline effects show ${name.resource} ${name.name}/${name.id}`,
+        `the outcome of ${called} is unknown: check the provider for key ${done.key}, then: fenceline effects show ${name.resource} ${name.name}/${name.id}`,
         undefined,
         thrown,
       );
