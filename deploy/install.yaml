@@ -909,7 +909,7 @@ spec:
       schema:
         openAPIV3Schema:
           type: object
-          description: "Work that is taken over without being done twice: attempts that cannot overwrite one another, each resumed from the last checkpoint."
+          description: Resumable work with one current attempt at a time. Each attempt continues from the last checkpoint, and updates from superseded attempts are rejected.
           required:
             - spec
           properties:
@@ -940,13 +940,33 @@ spec:
                   minimum: 1
                   maximum: 1000
                   format: int32
+                maxAttemptsWithoutProgress:
+                  description: "The task fails after this many consecutive attempts that end, for any reason, without saving a checkpoint: 1 to 2147483647. Default: maxAttempts + 20."
+                  type: integer
+                  minimum: 1
+                  maximum: 2147483647
+                  format: int32
                 backoffSeconds:
                   default: 10
-                  description: "Seconds between the end of an attempt and the next one: 0 to 86400, default 10."
+                  description: "Delay in seconds before the first retry. It doubles with each further failure or attempt without progress: 0 (no backoff) to 86400, default 10."
                   type: integer
                   minimum: 0
                   maximum: 86400
                   format: int32
+                maxBackoffSeconds:
+                  default: 600
+                  description: "The retry delay stops growing at this many seconds: 0 to 86400, default 600."
+                  type: integer
+                  minimum: 0
+                  maximum: 86400
+                  format: int32
+                onInterruptedExit:
+                  description: "How to treat exit code 0 after an eviction, a pod deletion or another request to stop: Succeed (the work is finished), Retry (start another attempt) or Reconcile (wait for an operator). An explicit complete call always wins. Default: a pod that succeeded counts as finished, with a Warning event."
+                  type: string
+                  enum:
+                    - Succeed
+                    - Retry
+                    - Reconcile
                 activeDeadlineSeconds:
                   description: "Seconds that an attempt may work before it is stopped and counts as failed: 1 to 2147483647. Default: no end."
                   type: integer
@@ -1025,6 +1045,23 @@ spec:
                   minimum: 0
                   maximum: 2147483647
                   format: int32
+                attemptsWithoutProgress:
+                  description: Consecutive attempts that ended without success and without a new checkpoint. Absent if 0.
+                  type: integer
+                  minimum: 0
+                  maximum: 2147483647
+                  format: int32
+                effectTokens:
+                  description: Tokens under which this task sent side effects that may still be unresolved.
+                  x-kubernetes-list-type: atomic
+                  type: array
+                  items:
+                    type: string
+                    pattern: ^(0|[1-9][0-9]{0,18})$
+                    description: A decimal string.
+                    x-kubernetes-validations:
+                      - rule: size(self) < 19 || self <= '9223372036854775807'
+                        message: "tokens end at 9223372036854775807: give a smaller one"
                 attemptsStarted:
                   default: 0
                   description: Attempts that were ever begun.
@@ -1107,6 +1144,9 @@ spec:
                           - Unknown
                       reason:
                         description: Why it ended so, as one word for programs.
+                        type: string
+                      interruption:
+                        description: "Set if the application exited 0 after it was told to stop: the cause, such as PodDeleted."
                         type: string
                       checks:
                         default: 0
@@ -1322,9 +1362,10 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update]
+  # A policy limits patch to the backup annotation.
   - apiGroups: [fenceline.dev]
     resources: [fencedresources, fencedtasks]
-    verbs: [get, list, watch]
+    verbs: [get, list, watch, patch]
   - apiGroups: [fenceline.dev]
     resources: [fencedresources/status, fencedtasks/status]
     verbs: [update, patch]
@@ -1342,7 +1383,7 @@ rules:
   # The attempts at FencedTasks. A policy keeps all other Jobs out of reach.
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete]
   # Whom the pods of a namespace with FencedResources trust.
   - apiGroups: [""]
     resources: [configmaps]
@@ -1744,13 +1785,17 @@ spec:
         operations:
           - CREATE
           - UPDATE
+          - DELETE
         resources:
           - jobs
   matchConditions:
     - name: ours
       expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
   validations:
-    - expression: object.metadata.?labels[?'fenceline.dev/task'].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))
+    - expression: object != null || oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask')
+      message: Fenceline deletes only Jobs that belong to a FencedTask
+      reason: Forbidden
+    - expression: object == null || object.metadata.?labels[?'fenceline.dev/task'].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))
       message: Fenceline makes Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
       reason: Forbidden
 ---
@@ -1783,6 +1828,37 @@ spec:
   validations:
     - expression: object.metadata.?labels[?'fenceline.dev/resource'].hasValue() || object.metadata.namespace == 'fenceline-system' && object.metadata.name == 'controller.fenceline.dev'
       message: Fenceline writes only Leases with the label fenceline.dev/resource, and controller.fenceline.dev in fenceline-system
+      reason: Forbidden
+---
+# Source: fenceline/templates/policies/own-objects.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: own-objects.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Apart from the status, Fenceline's accounts change only the backup annotation of FencedResources and FencedTasks.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - UPDATE
+        resources:
+          - fencedresources
+          - fencedtasks
+  matchConditions:
+    - name: ours
+      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
+  validations:
+    - expression: object.metadata.?generation == oldObject.metadata.?generation && object.metadata.?labels == oldObject.metadata.?labels && object.metadata.?finalizers == oldObject.metadata.?finalizers && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences && object.metadata.?annotations.orValue({}).all(key, key == 'fenceline.dev/backup-state' || oldObject.metadata.?annotations[?key] == object.metadata.?annotations[?key]) && oldObject.metadata.?annotations.orValue({}).all(key, key == 'fenceline.dev/backup-state' || object.metadata.?annotations[?key] == oldObject.metadata.?annotations[?key])
+      message: Fenceline changes only the annotation fenceline.dev/backup-state
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/pods.yaml
@@ -1878,6 +1954,10 @@ spec:
     - expression: int(object.spec.tokens.floor) - variables.oldFloor <= 4294967296 || authorizer.group('fenceline.dev').resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()
       messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'"
       message: raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource
+      reason: Forbidden
+    - expression: int(object.spec.tokens.floor) <= 4611686018427387904 || int(object.spec.tokens.floor) == variables.oldFloor || object.metadata.?annotations[?'fenceline.dev/confirm-floor'].orValue('') == object.spec.tokens.floor
+      messageExpression: "'spec.tokens.floor ' + object.spec.tokens.floor + ' permanently uses up more than half of the tokens of this name, even if the resource is recreated. To confirm, set the annotation fenceline.dev/confirm-floor=' + object.spec.tokens.floor"
+      message: a spec.tokens.floor above 2^62 must be repeated in the annotation fenceline.dev/confirm-floor
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/sequence-copies.yaml
@@ -2363,6 +2443,33 @@ spec:
     - expression: variables.wait == 'Start' || object.spec.?replicas.orValue(1) <= 1
       message: "only one replica can hold the resource and the others wait without ever being ready: set replicas to 1, or fenceline.dev/wait to Start for hot standbys"
 ---
+# Source: fenceline/templates/policies/warn-tasks.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: warn-tasks.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Warns about a FencedTask that could record interrupted work as successful.
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - fencedtasks
+  validations:
+    - expression: has(object.spec.onInterruptedExit) || oldObject != null && object.spec == oldObject.spec
+      message: "spec.onInterruptedExit is not set: if the application exits 0 after an eviction, the task succeeds even though its work may be unfinished. Set it to Succeed, Retry or Reconcile"
+---
 # Source: fenceline/templates/policies/definition.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -2408,6 +2515,18 @@ metadata:
     app.kubernetes.io/name: fenceline
 spec:
   policyName: own-leases.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/own-objects.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: own-objects.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: own-objects.fenceline.dev
   validationActions:
     - Deny
 ---
@@ -2528,5 +2647,17 @@ metadata:
     app.kubernetes.io/name: fenceline
 spec:
   policyName: warn-statefulsets.fenceline.dev
+  validationActions:
+    - Warn
+---
+# Source: fenceline/templates/policies/warn-tasks.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: warn-tasks.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: warn-tasks.fenceline.dev
   validationActions:
     - Warn

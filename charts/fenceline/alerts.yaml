@@ -56,6 +56,15 @@ groups:
           summary: A side effect or task has an unknown outcome that an operator must resolve.
           doctor: FL014
           runbook: kubectl fence runbook FencelineNeedsReconciliation
+      - alert: FencelineTaskStalled
+        expr: max by (cluster, namespace) (fenceline_tasks_stalled) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A task cannot start an attempt, or its attempts keep ending without progress.
+          doctor: FL014
+          runbook: kubectl fence runbook FencelineTaskStalled
       - alert: FencelineCertificateExpires
         expr: min by (cluster, namespace) (fenceline_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
         for: 1h

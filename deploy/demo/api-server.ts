@@ -41,7 +41,7 @@ const manifests = (url: string): object[] => [
     apiVersion: "fenceline.dev/v1alpha1",
     kind: "FencedTask",
     metadata: { name: "orders", namespace },
-    spec: { resource: "orders" },
+    spec: { resource: "orders", onInterruptedExit: "Retry" },
   },
 ];
 

@@ -1,6 +1,6 @@
 # An import that goes on where the last one stopped: each Job of the CronJob is an attempt at the FencedTask. Two never count
 # at once, and one that was taken over from cannot finish for the other. Start one now:
-# kubectl create job now --from=cronjob/import -n shop
+# kubectl create job import-now --from=cronjob/import -n shop
 apiVersion: v1
 kind: Namespace
 metadata: { name: shop }
@@ -12,7 +12,7 @@ metadata: { name: orders, namespace: shop }
 apiVersion: fenceline.dev/v1alpha1
 kind: FencedTask
 metadata: { name: import, namespace: shop }
-spec: { resource: orders }
+spec: { resource: orders, onInterruptedExit: Retry }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

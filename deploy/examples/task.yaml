@@ -9,6 +9,7 @@ kind: FencedTask
 metadata: { name: pack, namespace: shop }
 spec:
   resource: orders
+  onInterruptedExit: Retry
   backoffSeconds: 0
   jobTemplate:
     spec:

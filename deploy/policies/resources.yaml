@@ -36,6 +36,10 @@ spec:
       messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'"
       message: raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource
       reason: Forbidden
+    - expression: int(object.spec.tokens.floor) <= 4611686018427387904 || int(object.spec.tokens.floor) == variables.oldFloor || object.metadata.?annotations[?'fenceline.dev/confirm-floor'].orValue('') == object.spec.tokens.floor
+      messageExpression: "'spec.tokens.floor ' + object.spec.tokens.floor + ' permanently uses up more than half of the tokens of this name, even if the resource is recreated. To confirm, set the annotation fenceline.dev/confirm-floor=' + object.spec.tokens.floor"
+      message: a spec.tokens.floor above 2^62 must be repeated in the annotation fenceline.dev/confirm-floor
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -78,9 +78,10 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update]
+  # A policy limits patch to the backup annotation.
   - apiGroups: [fenceline.dev]
     resources: [fencedresources, fencedtasks]
-    verbs: [get, list, watch]
+    verbs: [get, list, watch, patch]
   - apiGroups: [fenceline.dev]
     resources: [fencedresources/status, fencedtasks/status]
     verbs: [update, patch]
@@ -98,7 +99,7 @@ rules:
   # The attempts at FencedTasks. A policy keeps all other Jobs out of reach.
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete]
   # Whom the pods of a namespace with FencedResources trust.
   - apiGroups: [""]
     resources: [configmaps]

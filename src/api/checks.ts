@@ -98,7 +98,15 @@ export const checks = {
     title: "no effect outside and no task waits for a person",
     reads: "FencedResources and FencedTasks",
     conditions: ["NeedsReconciliation", "Complete"],
-    events: ["NeedsReconciliation", "JobRefused", "PodMissing", "BoundaryUnreachable", "EffectOnItsWay"],
+    events: [
+      "NeedsReconciliation",
+      "JobRefused",
+      "PodMissing",
+      "PodNotRunning",
+      "ResourceMissing",
+      "BoundaryUnreachable",
+      "EffectOnItsWay",
+    ],
   },
   FL015: {
     group: "Installation",

@@ -1,6 +1,7 @@
-/** FencedTask: work that is taken over without being done twice. */
+/** FencedTask: resumable work with one current attempt at a time. */
 import { z } from "zod";
 import { checkpointMaxBytes } from "./agent-config.ts";
+import { type AttemptLimits, extraAttempts, interruptedExitPolicies } from "../core/task-retry.ts";
 import { attemptOutcomes, attemptsKept, taskStates } from "../core/task.ts";
 import {
   ageColumn,
@@ -36,9 +37,25 @@ const spec = z
       .describe(
         "Failures of the work after which the task has failed: 1 to 1000, default 3. An attempt that lost its node, pod or lease is no failure.",
       ),
+    maxAttemptsWithoutProgress: int32(1, 2_147_483_647)
+      .optional()
+      .describe(
+        `The task fails after this many consecutive attempts that end, for any reason, without saving a checkpoint: 1 to 2147483647. Default: maxAttempts + ${extraAttempts}.`,
+      ),
     backoffSeconds: int32(0, 86_400)
       .default(10)
-      .describe("Seconds between the end of an attempt and the next one: 0 to 86400, default 10."),
+      .describe(
+        "Delay in seconds before the first retry. It doubles with each further failure or attempt without progress: 0 (no backoff) to 86400, default 10.",
+      ),
+    maxBackoffSeconds: int32(0, 86_400)
+      .default(600)
+      .describe("The retry delay stops growing at this many seconds: 0 to 86400, default 600."),
+    onInterruptedExit: z
+      .enum(interruptedExitPolicies)
+      .optional()
+      .describe(
+        "How to treat exit code 0 after an eviction, a pod deletion or another request to stop: Succeed (the work is finished), Retry (start another attempt) or Reconcile (wait for an operator). An explicit complete call always wins. Default: a pod that succeeded counts as finished, with a Warning event.",
+      ),
     activeDeadlineSeconds: int32(1, 2_147_483_647)
       .optional()
       .describe(
@@ -87,6 +104,10 @@ const attemptStatus = z
         "Succeeded; Failed, which counts; Moved, which does not: it lost its node, pod or lease; or Unknown, where nobody saw how it ended.",
       ),
     reason: z.string().optional().describe("Why it ended so, as one word for programs."),
+    interruption: z
+      .string()
+      .optional()
+      .describe("Set if the application exited 0 after it was told to stop: the cause, such as PodDeleted."),
     checks: int32(0, 2_147_483_647)
       .default(0)
       .describe(
@@ -119,6 +140,13 @@ const status = z
       "Token of the last attempt before the task was last begun anew: a decimal string.",
     ).default("0"),
     failures: int32(0, 2_147_483_647).default(0).describe("Attempts that failed, since then."),
+    attemptsWithoutProgress: int32(0, 2_147_483_647)
+      .optional()
+      .describe("Consecutive attempts that ended without success and without a new checkpoint. Absent if 0."),
+    effectTokens: z.array(tokenField("A decimal string.")).optional().meta({
+      description: "Tokens under which this task sent side effects that may still be unresolved.",
+      "x-kubernetes-list-type": "atomic",
+    }),
     attemptsStarted: int32(0, 2_147_483_647).default(0).describe("Attempts that were ever begun."),
     refusals: int32(0, 2_147_483_647)
       .default(0)
@@ -179,7 +207,7 @@ export const fencedTaskDefinition: Definition = {
   shortNames: ["ft"],
   scope: "Namespaced",
   description:
-    "Work that is taken over without being done twice: attempts that cannot overwrite one another, each resumed from the last checkpoint.",
+    "Resumable work with one current attempt at a time. Each attempt continues from the last checkpoint, and updates from superseded attempts are rejected.",
   columns,
   spec,
   status,
@@ -193,6 +221,16 @@ export const fencedTaskDefinition: Definition = {
 
 export type FencedTaskSpec = z.infer<typeof spec>;
 export type FencedTaskStatus = z.infer<typeof status>;
+
+export const readLimits = ({
+  maxAttempts,
+  maxAttemptsWithoutProgress,
+  resume,
+}: FencedTaskSpec): AttemptLimits => ({
+  maxAttempts,
+  maxAttemptsWithoutProgress: maxAttemptsWithoutProgress ?? maxAttempts + extraAttempts,
+  fromStart: resume === "FromStart",
+});
 
 const fencedTask = objectOf("FencedTask", {
   metadata: objectMetaSchema.extend({ namespace: z.string() }),

@@ -170,6 +170,10 @@ export const eventTypes = {
   TaskRetried: "Normal",
   JobRefused: "Warning",
   PodMissing: "Warning",
+  PodNotRunning: "Warning",
+  ResourceMissing: "Warning",
+  InterruptedExit: "Warning",
+  TaskRestored: "Warning",
   EffectOnItsWay: "Normal",
 } as const satisfies Record<string, "Normal" | "Warning">;
 export type EventReason = keyof typeof eventTypes;

@@ -56,7 +56,11 @@ export const endRequest = request({
     .describe(
       "How the work ended. `Moved`: it was stopped before its end, which is no failure; the next attempt goes on.",
     ),
-  reason: peopleText.optional().describe("Why, as one word: 1 … 128 printable characters."),
+  reason: peopleText
+    .optional()
+    .describe(
+      "The cause, as one word: 1 … 128 printable characters. `Succeeded` with `InterruptedExit` reports exit code 0 after a request to stop, and `spec.onInterruptedExit` decides the outcome.",
+    ),
 });
 
 const reason = peopleText.describe("Why, for the record: 1 … 128 printable characters.");

@@ -1,5 +1,6 @@
 import type { HolderId } from "../core/lease.ts";
 import type { Decision } from "../core/effect.ts";
+import type { BoundaryActivity } from "../core/task-retry.ts";
 import type { Token } from "../core/token.ts";
 
 /**
@@ -81,6 +82,8 @@ export interface Boundary {
   openEffects?: (options?: { withinMs?: number; signal?: AbortSignal }) => Promise<OpenEffects | undefined>;
   /** Returns each reconciliation once, so that the controller can emit an event for it. */
   takeDecisions?: (signal?: AbortSignal) => Promise<EffectDecision[]>;
+  /** Unresolved side effects and checkpoints, with their tokens. Undefined if the query fails. */
+  taskActivity?: () => Promise<BoundaryActivity | undefined>;
   /** How many effects outside were done under these tokens, each once; undefined where that cannot be asked. */
   adoptedEffects?: (tokens: readonly Token[]) => Promise<number | undefined>;
   /** How long ago a checkpoint was committed with its data, in milliseconds; undefined where there is none. */

@@ -6,6 +6,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { checkpointMaxBytes } from "../api/agent-config.ts";
+import { interruptedExit } from "../core/task-retry.ts";
 import type { Token } from "../core/token.ts";
 import { answerMs, releaseMs, settleMs } from "../holder/backoff.ts";
 import { makeCheckpointWriter } from "../holder/checkpoints.ts";
@@ -28,6 +29,8 @@ export interface CommandAttempt {
 
 interface AttemptDeps extends Pick<CliDeps, "clock" | "random" | "process"> {
   task: string;
+  /** A task that has already succeeded is not an error. */
+  skipSucceeded: boolean;
   tasks: TaskClient;
   holding: HolderAttempt;
   token: Token;
@@ -36,6 +39,8 @@ interface AttemptDeps extends Pick<CliDeps, "clock" | "random" | "process"> {
 
 /** Who ends by one of these was asked to, and has not failed. */
 const interrupted = (["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"] as const).map(signalCode);
+
+const stopSignals = ["SIGTERM", "SIGINT"] as const;
 
 const textOf = (reply: Unanswered): string =>
   reply.kind === "refused" ? `${reply.problem.detail} (${reply.problem.code})` : reply.message;
@@ -50,7 +55,7 @@ const answer = (response: ServerResponse, status: number, text = ""): void => {
 };
 
 /** The attempt, or why the task takes none, which was said. */
-export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | FailureKind> => {
+export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | FailureKind | "skipped"> => {
   const { task, tasks, holding, token, say, clock, random, process } = deps;
   const { lost } = holding;
   const under = { attempt: holding.attempt, token };
@@ -61,6 +66,13 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
     lost,
   );
   if (begun.kind !== "ok") {
+    const current = deps.skipSucceeded
+      ? await insist(deps, settleMs, () => tasks.read(task, answerMs))
+      : undefined;
+    if (current?.kind === "ok" && current.value.state === "Succeeded") {
+      say("the task has already succeeded: skipping the command");
+      return "skipped";
+    }
     say(`the task takes no attempt: ${textOf(begun)}`);
     return failureOf(begun);
   }
@@ -104,8 +116,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
   const untilTold = async <T>(ask: () => Promise<Reply<T>>): Promise<Reply<T>> => {
     const interrupted = new AbortController();
     const stop = (): void => interrupted.abort();
-    const signals = ["SIGTERM", "SIGINT"] as const;
-    for (const signal of signals) process.on(signal, stop);
+    for (const signal of stopSignals) process.on(signal, stop);
     try {
       let told = false;
       const onPause = (reply: Unanswered): void => {
@@ -115,9 +126,16 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
       const until = AbortSignal.any([lost, interrupted.signal]);
       return await insist({ ...deps, onPause }, Infinity, ask, until);
     } finally {
-      for (const signal of signals) process.off(signal, stop);
+      for (const signal of stopSignals) process.off(signal, stop);
     }
   };
+
+  // `exec` forwards these signals, so exit code 0 after one of them may not mean that the work is finished.
+  let wasInterrupted = false;
+  const noteInterruption = (): void => {
+    wasInterrupted = true;
+  };
+  for (const signal of stopSignals) process.on(signal, noteInterruption);
 
   return {
     env: {
@@ -127,6 +145,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
     },
 
     async end(how) {
+      for (const signal of stopSignals) process.off(signal, noteInterruption);
       // What was said before the end is kept before it.
       await checkpoints.flush();
       await server.close();
@@ -134,7 +153,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
       const end = isMoved
         ? ({ outcome: "Moved", reason: how === "lost" ? "LeaseLost" : "Interrupted" } as const)
         : how === 0
-          ? ({ outcome: "Succeeded" } as const)
+          ? ({ outcome: "Succeeded", ...(wasInterrupted && { reason: interruptedExit }) } as const)
           : ({ outcome: "Failed", reason: "ExitCode" } as const);
       const ask = () => tasks.end(task, { ...under, ...end }, lost.aborted ? releaseMs : answerMs);
       const ended = await untilTold(ask);

@@ -115,6 +115,7 @@ const addExec = (program: Command, deps: CliDeps, ended: Ended): void => {
     .argument("[command...]", "after --")
     .option("--resource <ns/name>", "what must have one writer at a time")
     .option("--task <ns/name>", "as an attempt at a FencedTask, which names the resource")
+    .option("--skip-succeeded", "with --task: exit 0 if the task has already succeeded")
     .option("--wait <seconds>", "give up after this long (default: wait for as long as it takes)")
     .option("--no-wait", "do not wait while another one holds it")
     .option("--grace <seconds>", "between SIGTERM and SIGKILL when the right is lost", "10")

@@ -4,16 +4,18 @@
  */
 import type { FastifyRequest } from "fastify";
 import { checkpointBodyMax } from "../api/agent-config.ts";
+import { readLimits } from "../api/fenced-task.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import * as api from "../api/task-http.ts";
+import { collectEvidence, interruptedExit, resolveInterruptedExit } from "../core/task-retry.ts";
 import { hasEnded, isWorking, type Task } from "../core/task.ts";
 import type { Token } from "../core/token.ts";
 import { fencedTaskKind } from "../kube/kinds.ts";
 import { keyOf } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
-import { readTask } from "../task-store/record.ts";
+import { loadTask } from "../task-store/backup.ts";
 import type { TaskAnswer, Tasks } from "../task-store/tasks.ts";
 import { type Auth, callerOf } from "./auth.ts";
 import { bodyOf, nameIn } from "./http.ts";
@@ -117,16 +119,16 @@ export const addTaskRoutes = (
       generation: String(task.generation),
       ...checkpointOf(task),
     });
-    return { who, ref, key, spec, status, resource, answer };
+    return { who, ref, key, spec, status, stored: loadTask(found.object), resource, answer };
   };
 
   app.get(path, async (request) => {
-    const { status, answer } = await allowed(request, "get");
-    return answer(readTask(status));
+    const { stored, answer } = await allowed(request, "get");
+    return answer(stored);
   });
 
   app.post(`${path}/begin`, async (request) => {
-    const { who, ref, key, spec, status, resource } = await allowed(request, "acquire");
+    const { who, ref, key, spec, status, stored, resource } = await allowed(request, "acquire");
     const { attempt, token, id: job, working } = bodyOf(api.beginRequest, request);
     const id = job ?? attempt;
     const caller = { identity: who.identity, attempt };
@@ -164,7 +166,7 @@ export const addTaskRoutes = (
       owner,
       name,
       token,
-      openEffects: (await resources.openEffects(resource)).unknown,
+      ...collectEvidence(stored, await resources.activity(resource)).evidence,
       newRun: job !== undefined && spec.jobTemplate === undefined,
       fromStart: spec.resume === "FromStart",
       working,
@@ -192,14 +194,14 @@ export const addTaskRoutes = (
   });
 
   app.post(`${path}/end`, async (request) => {
-    const { who, ref, key, spec, resource, answer } = await allowed(request, "acquire");
+    const { who, ref, key, spec, stored, resource, answer } = await allowed(request, "acquire");
     const { attempt, token, outcome, reason } = bodyOf(api.endRequest, request);
     const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token, {
       fresh: true,
     });
-    const effects = await resources.openEffects(resource);
+    const { inFlight, evidence } = collectEvidence(stored, await resources.activity(resource));
     // Not even its sender knows yet how that will end.
-    if (effects.sent > 0)
+    if (inFlight)
       throw new ProblemError(
         problem("outcome_unknown", `an effect of ${keyOf(resource)} is on its way: ask again`, {
           retryAfterMs: 1000,
@@ -210,10 +212,11 @@ export const addTaskRoutes = (
       id: attempt,
       token,
       speaker,
-      outcome,
-      reason: reason ?? (outcome === "Succeeded" ? "Completed" : outcome),
-      openEffects: effects.unknown,
-      maxAttempts: spec.maxAttempts,
+      ...(outcome === "Succeeded" && reason === interruptedExit
+        ? resolveInterruptedExit("Signal", spec.onInterruptedExit)
+        : { outcome, reason: reason ?? (outcome === "Succeeded" ? "Completed" : outcome) }),
+      ...evidence,
+      ...readLimits(spec),
     });
     return answer(taken(key, ended, (task) => closed(key, task), token));
   });

@@ -71,22 +71,31 @@ test("what the watch shows is enough for a yes, unless a fresh read was asked fo
 });
 
 test.each<[string, Partial<Boundary>, number | string]>([
-  ["counts them", { openEffects: async () => ({ open: 3, sent: 1, unknown: 2 }) }, 2],
+  [
+    "counts them",
+    {
+      taskActivity: async () => ({
+        effects: [{ tokens: [first], inFlight: false, resendable: false }],
+        checkpointTokens: [],
+      }),
+    },
+    1,
+  ],
   ["keeps none", {}, 0],
   [
     "is of an older version",
-    { openEffects: async () => undefined, marks: async () => ({ outcome: "missing" }) },
+    { taskActivity: async () => undefined, marks: async () => ({ outcome: "missing" }) },
     0,
   ],
   [
     "does not answer",
-    { openEffects: async () => undefined, marks: async () => ({ outcome: "unknown", message: "no route" }) },
+    { taskActivity: async () => undefined, marks: async () => ({ outcome: "unknown", message: "no route" }) },
     "the boundary of shop/orders does not say which effects are open (no route): ask again",
   ],
 ])("effects of which nobody knows, where the boundary %s", async (_, boundary, expected) => {
   const { world, resources } = await start(boundary);
-  const counted = resources.openEffects(world.orders).then(
-    ({ unknown }) => unknown,
+  const counted = resources.activity(world.orders).then(
+    ({ effects }) => effects.length,
     (error: Error) => error.message,
   );
   expect(await counted).toBe(expected);

@@ -1,7 +1,8 @@
 /** The resource of a task: whether its Lease names who speaks of the task, and what its boundary does not know. */
 import { problem } from "../api/problem.ts";
-import type { Boundary, OpenEffects } from "../boundary/port.ts";
+import type { Boundary } from "../boundary/port.ts";
 import { type HolderId, holderId, renewal } from "../core/lease.ts";
+import { type BoundaryActivity, noActivity } from "../core/task-retry.ts";
 import type { Speaker } from "../core/task.ts";
 import { wallTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
@@ -23,17 +24,16 @@ export interface TaskResources {
     options?: { fresh: boolean },
   ): Promise<Speaker & { name: string | undefined; released: readonly HolderId[] }>;
   /**
-   * Effects outside without a known end; none where its boundary keeps none. Throws a ProblemError where the boundary does
-   * not answer: what it may know is not taken for nothing.
+   * Unresolved side effects and checkpoints behind the resource's boundary.
+   *
+   * @throws ProblemError if the boundary does not respond.
    */
-  openEffects(resource: ResourceName): Promise<OpenEffects>;
+  activity(resource: ResourceName): Promise<BoundaryActivity>;
   /** How many effects outside were done under these tokens, each once; undefined where its boundary keeps none. */
   adoptedEffects(resource: ResourceName, tokens: readonly Token[]): Promise<number | undefined>;
   /** How long ago a checkpoint was committed together with data behind the boundary, in milliseconds. */
   checkpointMs(resource: ResourceName): Promise<number | undefined>;
 }
-
-const none: OpenEffects = { open: 0, sent: 0, unknown: 0 };
 
 const unanswered = (name: ResourceName, message: string): ProblemError =>
   new ProblemError(
@@ -74,15 +74,15 @@ export const makeTaskResources = (
       return { owner, holds: isNamed(known), leaseEnds, name: note?.label ?? note?.pod, released };
     },
 
-    async openEffects(name) {
+    async activity(name) {
       const boundary = await boundaryOf(name);
-      if (boundary?.openEffects === undefined) return none;
-      const counted = await boundary.openEffects();
+      if (boundary?.taskActivity === undefined) return noActivity;
+      const counted = await boundary.taskActivity();
       if (counted !== undefined) return counted;
       const marks = await boundary.marks();
       if (marks.outcome === "unknown") throw unanswered(name, marks.message);
       // A guard of an older version keeps no effects.
-      return none;
+      return noActivity;
     },
 
     adoptedEffects: async (name, tokens) => (await boundaryOf(name))?.adoptedEffects?.(tokens),

@@ -1,22 +1,19 @@
 /**
- * One task, and the attempts at it. `generation` is the token of the attempt that counts: every message carries the
- * token that it was sent under, and is compared with it.
+ * The state machine of a task. `generation` is the token of the current attempt; every message is checked against it.
  *
- * | state | planned | begun, higher token | working | checkpoint | ended: succeeded · failed · moved | an operator |
+ * | state | planned | begun, higher token | working | checkpoint | ended: succeeded · failed or moved | operator |
  * | --- | --- | --- | --- | --- | --- | --- |
- * | Pending | one attempt is open | Leased | – | – | – · Failed after the last try, else Pending · Pending | cancel: Failed |
- * | Leased | – | Leased | Running | kept | Succeeded · as above · Pending | cancel: Failed |
- * | Running | – | Leased | – | kept | Succeeded · as above · Pending | cancel: Failed |
+ * | Pending | one attempt is open | Leased | – | – | – · Failed at a limit, else Pending | cancel: Failed |
+ * | Leased | – | Leased | Running | saved | Succeeded · as above | cancel: Failed |
+ * | Running | – | Leased | – | saved | Succeeded · as above | cancel: Failed |
  * | Succeeded, Failed | – | only as a new run | – | – | – | retry: Pending |
  * | NeedsReconciliation | – | – | – | – | – | retry: Pending; reconcile: Succeeded, Failed |
  *
- * Where an attempt cannot go on, or its end cannot be judged, that is the reason, until it can.
- *
- * An attempt that ends in a way that nobody saw, or with an effect outside of which nobody knows what became, leads to
- * `NeedsReconciliation`. What an attempt says after it was superseded, or after it lost the resource, changes its own
- * record and nothing else, and is counted.
+ * An unknown attempt outcome leads to `NeedsReconciliation`. So does a side effect with an unknown outcome, unless a
+ * further attempt can safely resend it. A message from a superseded attempt changes only that attempt's record.
  */
 import type { HolderId } from "./lease.ts";
+import { type AttemptLimits, concludeAttempt, countAttempt, type EndMessage } from "./task-retry.ts";
 import type { WallTime } from "./time.ts";
 import { noToken, type Token } from "./token.ts";
 
@@ -43,6 +40,18 @@ export interface AttemptEnd {
   reason: string;
   /** Effects outside of which nobody knows what became. */
   openEffects: number;
+  /** Set if the application exited 0 after it was told to stop: the cause, such as `PodDeleted`. */
+  interruption?: string | undefined;
+}
+
+/** What the boundary has recorded about the task's attempts. */
+export interface AttemptEvidence {
+  /** The task's side effects with an unknown outcome. */
+  openEffects: number;
+  /** All of them can safely be resent. */
+  resendable?: boolean;
+  effectTokens?: readonly Token[];
+  checkpointTokens?: readonly Token[];
 }
 
 /** One holder's try: where two pods of one Job start, each is an attempt with a token of its own. */
@@ -99,6 +108,10 @@ export interface Task {
   begunAfter: Token;
   /** Ends that count, since then. */
   failures: number;
+  /** Consecutive attempts that ended without success and without a new checkpoint. */
+  attemptsWithoutProgress: number;
+  /** Tokens with unresolved side effects. They outlive the records in `attempts`. */
+  effectTokens: readonly Token[];
   attemptsStarted: number;
   /** The newest last; older ones are only counted. */
   attempts: readonly TaskAttempt[];
@@ -110,7 +123,14 @@ export interface Task {
 }
 
 /** What keeps an attempt from going on: each is a reason of the task, and of an event. */
-export const blockReasons = ["JobRefused", "PodMissing", "BoundaryUnreachable", "EffectOnItsWay"] as const;
+export const blockReasons = [
+  "JobRefused",
+  "PodMissing",
+  "PodNotRunning",
+  "ResourceMissing",
+  "BoundaryUnreachable",
+  "EffectOnItsWay",
+] as const;
 export interface Block {
   reason: (typeof blockReasons)[number];
   message: string;
@@ -125,6 +145,8 @@ export const newTask: Task = {
   generation: noToken,
   begunAfter: noToken,
   failures: 0,
+  attemptsWithoutProgress: 0,
+  effectTokens: [],
   attemptsStarted: 0,
   attempts: [],
   refusals: 0,
@@ -137,6 +159,8 @@ export type TaskChoice =
   | { action: "reconcile"; outcome: "Succeeded" | "Failed" };
 
 export type TaskMessage =
+  /** Writes the state that was recovered from a backup to the status. */
+  | { kind: "restored" }
   /** A Job is about to be made. */
   | { kind: "planned"; id: string }
   /** An open attempt cannot go on; without `why`: one that waits for the resource can after all. */
@@ -151,8 +175,6 @@ export type TaskMessage =
   | ({
       kind: "begun";
       id: string;
-      /** Of attempts before it: nobody knows what became of them. */
-      openEffects: number;
       /** It was asked for from outside: where the task has ended, this is a new run. */
       newRun: boolean;
       /** How far attempts before it came is forgotten. */
@@ -160,7 +182,8 @@ export type TaskMessage =
       /** The work starts at once, and nobody will say so. */
       working: boolean;
       leaseEnds?: WallTime | undefined;
-    } & TaskHolder)
+    } & TaskHolder &
+      AttemptEvidence)
   /** Its Job was seen to work. */
   | { kind: "working"; token: Token }
   | ({ kind: "checkpoint"; speaker: Speaker } & Checkpoint)
@@ -171,8 +194,9 @@ export type TaskMessage =
       token?: Token | undefined;
       /** Left out where its Job was seen to end. */
       speaker?: Speaker | undefined;
-      maxAttempts: number;
-    } & AttemptEnd)
+    } & AttemptEnd &
+      AttemptEvidence &
+      AttemptLimits)
   | { kind: "decided"; decision: TaskDecision; choice: TaskChoice };
 
 export type TaskStep =
@@ -230,7 +254,9 @@ const begun = (task: Task, message: Extract<TaskMessage, { kind: "begun" }>, now
   if (hasEnded(task) && (!newRun || task.attempts.some((attempt) => attempt.id === id))) return refused;
   const superseded: Task = {
     ...task,
-    ...(hasEnded(task) && { failures: 0, begunAfter: task.generation }),
+    effectTokens: message.effectTokens ?? task.effectTokens,
+    ...(isWorking(task) && { attemptsWithoutProgress: countAttempt(task, task.generation, message) }),
+    ...(hasEnded(task) && { failures: 0, attemptsWithoutProgress: 0, begunAfter: task.generation }),
     ...((hasEnded(task) || fromStart) && { checkpoint: undefined }),
     attempts: task.attempts.map((attempt) =>
       attempt.held === undefined || attempt.end !== undefined
@@ -238,7 +264,7 @@ const begun = (task: Task, message: Extract<TaskMessage, { kind: "begun" }>, now
         : { ...attempt, end: { outcome: "Moved", reason: "Superseded", openEffects, time: now } },
     ),
   };
-  if (openEffects > 0)
+  if (openEffects > 0 && message.resendable !== true)
     return changed({ ...superseded, state: "NeedsReconciliation", reason: "EffectUnknown" });
   const held = { owner, name, token };
   const planned = superseded.attempts.findIndex(
@@ -272,20 +298,17 @@ const checkpoint = (
   return changed({ ...checked, state: "Running", reason: "Working", checkpoint: kept, leaseEnds });
 };
 
-/** Where the task stands after the attempt that counts has ended. */
-const after = (task: Task, end: AttemptEnd, maxAttempts: number): Task => {
-  if (end.openEffects > 0) return { ...task, state: "NeedsReconciliation", reason: "EffectUnknown" };
-  if (end.outcome === "Unknown") return { ...task, state: "NeedsReconciliation", reason: end.reason };
-  if (end.outcome === "Succeeded") return { ...task, state: "Succeeded", reason: "Completed" };
-  if (end.outcome === "Moved") return { ...task, state: "Pending", reason: end.reason };
-  const failures = task.failures + 1;
-  return failures >= maxAttempts
-    ? { ...task, failures, state: "Failed", reason: "AttemptsExhausted" }
-    : { ...task, failures, state: "Pending", reason: end.reason };
-};
-
-const ended = (task: Task, message: Extract<TaskMessage, { kind: "ended" }>, now: WallTime): TaskStep => {
-  const { id, token, speaker, maxAttempts, outcome, reason, openEffects } = message;
+const ended = (task: Task, message: EndMessage, now: WallTime): TaskStep => {
+  const {
+    id,
+    token,
+    speaker,
+    outcome,
+    reason,
+    openEffects,
+    interruption,
+    effectTokens = task.effectTokens,
+  } = message;
   const index =
     token === undefined
       ? task.attempts.findIndex((attempt) => attempt.id === id && attempt.held === undefined)
@@ -302,11 +325,11 @@ const ended = (task: Task, message: Extract<TaskMessage, { kind: "ended" }>, now
   if (speaker?.holds === false && outcome !== "Moved") return stale(task, index);
   // Without the resource no work was done, whatever became of its pod.
   const isIdle = token === undefined && outcome !== "Failed";
-  const end: AttemptEnd = { outcome: isIdle ? "Moved" : outcome, reason, openEffects };
+  const end: AttemptEnd = { outcome: isIdle ? "Moved" : outcome, reason, openEffects, interruption };
   const checks = own.checks + (speaker?.holds === true ? 1 : 0);
-  const recorded = replaced(task, index, { end: { ...end, time: now }, checks });
+  const recorded = replaced({ ...task, effectTokens }, index, { end: { ...end, time: now }, checks });
   const counts = token === undefined ? task.state === "Pending" : isWorking(task) || isRevived;
-  return changed(counts ? after(recorded, end, maxAttempts) : recorded);
+  return changed(counts ? concludeAttempt(recorded, end, message) : recorded);
 };
 
 /** What an operator makes of it; undefined where that is not his to decide. */
@@ -321,6 +344,7 @@ const decided = (task: Task, choice: TaskChoice): Task | undefined => {
             state: "Pending",
             reason: "Retried",
             failures: 0,
+            attemptsWithoutProgress: 0,
             begunAfter: task.generation,
             checkpoint: choice.fromStart ? undefined : task.checkpoint,
           }
@@ -335,6 +359,8 @@ const decided = (task: Task, choice: TaskChoice): Task | undefined => {
 /** What a message makes of a task; `task` is as it was read, and what is written replaces exactly that. */
 export const stepTask = (task: Task, message: TaskMessage, now: WallTime): TaskStep => {
   switch (message.kind) {
+    case "restored":
+      return changed(task);
     case "planned": {
       const known = task.attempts.find(({ id }) => id === message.id);
       if (known !== undefined) return known.end === undefined ? unchanged : refused;
@@ -348,7 +374,9 @@ export const stepTask = (task: Task, message: TaskMessage, now: WallTime): TaskS
       );
       if (hasEnded(task) || !isOpen) return refused;
       if (why?.message === task.refusal) return unchanged;
-      return changed({ ...task, reason: why?.reason ?? "Planned", refusal: why?.message });
+      const unblocked =
+        task.state === "Pending" ? "Planned" : task.state === "Leased" ? "Acquired" : "Working";
+      return changed({ ...task, reason: why?.reason ?? unblocked, refusal: why?.message });
     }
     case "begun":
       return begun(task, message, now);

@@ -103,6 +103,17 @@ export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEff
             open.filter((entry) => standingOf(entry).state === state).length;
           return { open: open.length, sent: count("sent"), unknown: count("unknown") };
         },
+        async taskActivity() {
+          const open = await ledger.list({ resource, open: true });
+          const effects = open
+            .filter(({ effect }) => effect.state !== "intended")
+            .map((entry) => ({
+              tokens: entry.effect.sends.map((send) => send.token),
+              inFlight: standingOf(entry).state === "sent",
+              resendable: (entry.firstSentMs ?? Infinity) < (entry.effect.sends.at(-1)?.resendForMs ?? 0),
+            }));
+          return { effects, checkpointTokens: [] };
+        },
         async adoptedEffects(tokens) {
           const all = await ledger.list({ resource, open: false });
           const isAdopted = ({ effect: { state, sends } }: LedgerEntry): boolean =>

@@ -168,7 +168,13 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
 
     remove: (kind, ref, preconditions, signal) =>
       write(
-        writeTo("delete", kind, ref, { apiVersion: "v1", kind: "DeleteOptions", preconditions }),
+        writeTo("delete", kind, ref, {
+          apiVersion: "v1",
+          kind: "DeleteOptions",
+          preconditions,
+          // The default for Jobs would orphan their pods.
+          propagationPolicy: "Background",
+        }),
         () => undefined,
         signal,
       ),

@@ -84,6 +84,13 @@ const alerts = {
     for: "15m",
     checks: ["FL014"],
   },
+  FencelineTaskStalled: {
+    summary: "A task cannot start an attempt, or its attempts keep ending without progress.",
+    severity: "warning",
+    expr: `max ${by()} (fenceline_tasks_stalled) > 0`,
+    for: "5m",
+    checks: ["FL014"],
+  },
   FencelineCertificateExpires: {
     summary: "The coordinator's certificate expires in less than a week and was not renewed.",
     severity: "warning",

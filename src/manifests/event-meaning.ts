@@ -33,5 +33,9 @@ export const eventMeaning: Readonly<Record<EventReason, string>> = {
   TaskRetried: "a person had it begun anew",
   JobRefused: "the Job of an attempt cannot be made: correct what the message names",
   PodMissing: "the Job of an attempt has no pod: `kubectl describe job` says why",
+  PodNotRunning: "the pod of an attempt cannot be scheduled, or one of its containers cannot run",
+  ResourceMissing: "the FencedResource of a task does not exist or has no Lease",
+  InterruptedExit: "an application exited 0 after it was told to stop, and `onInterruptedExit` is not set",
+  TaskRestored: "the status of a task was rebuilt after a restore from a backup",
   EffectOnItsWay: "a payment of the last attempt is still on its way: the next one waits for its end",
 };

@@ -6,6 +6,7 @@
  * hold for every operation that reaches it: in a deletion `object` is null, in deletecollection there is no
  * `request.name`, and a field that may be missing is asked for with `has` or `?`.
  */
+import { backupAnnotation } from "../api/backup.ts";
 import { type JsonSchema } from "./definition.ts";
 import {
   confirmDelete,
@@ -33,6 +34,10 @@ export interface PolicyOptions {
 
 /** A raise beyond this would burn a noticeable part of the range. */
 const largeRaise = "4294967296";
+
+/** 2^62: a floor above this leaves less than half of the range. */
+const halfOfRange = "4611686018427387904";
+const confirmFloor = `${group}/confirm-floor`;
 
 const leases = (operations: string[]) => [
   { group: "coordination.k8s.io", version: "v1", resources: ["leases"], operations },
@@ -251,6 +256,52 @@ const resourcePolicy = (): Policy => ({
       message: "raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource",
       reason: "Forbidden",
     },
+    {
+      expression: `int(object.spec.tokens.floor) <= ${halfOfRange} || int(object.spec.tokens.floor) == variables.oldFloor || ${note("object", confirmFloor)} == object.spec.tokens.floor`,
+      messageExpression: `'spec.tokens.floor ' + object.spec.tokens.floor + ' permanently uses up more than half of the tokens of this name, even if the resource is recreated. To confirm, set the annotation ${confirmFloor}=' + object.spec.tokens.floor`,
+      message: `a spec.tokens.floor above 2^62 must be repeated in the annotation ${confirmFloor}`,
+      reason: "Forbidden",
+    },
+  ],
+});
+
+const taskWarningPolicy = (): Policy => ({
+  name: "warn-tasks",
+  comment: "Warns about a FencedTask that could record interrupted work as successful.",
+  action: "Warn",
+  rules: ownKinds(["fencedtasks"], ["CREATE", "UPDATE"]),
+  validations: [
+    {
+      expression: `has(object.spec.onInterruptedExit) || oldObject != null && ${same("spec")}`,
+      message:
+        "spec.onInterruptedExit is not set: if the application exits 0 after an eviction, the task succeeds even though its work may be unfinished. Set it to Succeed, Retry or Reconcile",
+    },
+  ],
+});
+
+/** CEL: every annotation of `object`, except the backup annotation, is the same in `other`. */
+const keepsAnnotations = (object: string, other: string): string =>
+  `${object}.metadata.?annotations.orValue({}).all(key, key == ${cel(backupAnnotation)} || ${other}.metadata.?annotations[?key] == ${object}.metadata.?annotations[?key])`;
+
+const ownObjectPolicy = (ours: string): Policy => ({
+  name: "own-objects",
+  comment:
+    "Apart from the status, Fenceline's accounts change only the backup annotation of FencedResources and FencedTasks.",
+  rules: ownKinds(["fencedresources", "fencedtasks"], ["UPDATE"]),
+  matchConditions: [{ name: "ours", expression: ours }],
+  validations: [
+    {
+      expression: both(
+        // The generation covers the whole spec, including the fields of a jobTemplate that CEL cannot see.
+        ...["generation", "labels", "finalizers", "ownerReferences"].map((field) =>
+          same(`metadata.?${field}`),
+        ),
+        keepsAnnotations("object", "oldObject"),
+        keepsAnnotations("oldObject", "object"),
+      ),
+      message: `Fenceline changes only the annotation ${backupAnnotation}`,
+      reason: "Forbidden",
+    },
   ],
 });
 
@@ -273,11 +324,17 @@ const taskPolicy = (): Policy => ({
 const ownJobPolicy = (ours: string): Policy => ({
   name: "own-jobs",
   comment: "Fenceline's own accounts make Jobs for FencedTasks, and change none but those of a task.",
-  rules: [{ group: "batch", version: "v1", resources: ["jobs"], operations: ["CREATE", "UPDATE"] }],
+  rules: [{ group: "batch", version: "v1", resources: ["jobs"], operations: ["CREATE", "UPDATE", "DELETE"] }],
   matchConditions: [{ name: "ours", expression: ours }],
   validations: [
     {
-      expression: `object.metadata.?labels[?${cel(taskLabel)}].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))`,
+      expression:
+        "object != null || oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask')",
+      message: "Fenceline deletes only Jobs that belong to a FencedTask",
+      reason: "Forbidden",
+    },
+    {
+      expression: `object == null || object.metadata.?labels[?${cel(taskLabel)}].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))`,
       message: `Fenceline makes Jobs that belong to a FencedTask, and changes only Jobs with the label ${taskLabel}`,
       reason: "Forbidden",
     },
@@ -299,6 +356,8 @@ export const policies = (options: PolicyOptions): { name: string; objects: JsonS
     definitionPolicy(),
     resourcePolicy(),
     taskPolicy(),
+    taskWarningPolicy(),
+    ownObjectPolicy(ours),
     ownJobPolicy(ours),
     podPolicy(options.agentRepository),
     ...warningPolicies(),

@@ -238,6 +238,12 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
       labelNames: ["state"] as const,
       registers: to,
     }),
+    /** Set only by the leader. */
+    tasksStalled: new Gauge({
+      name: prefixed("tasks_stalled"),
+      help: "FencedTasks that are not making progress.",
+      registers: to,
+    }),
     taskRefusalsTotal: counter(to, "task_refusals_total", "Rejected updates from superseded task attempts."),
     taskResultsTotal: counter(to, "task_results_total", "Finished tasks by final state.", {
       state: ["Succeeded", "Failed", "NeedsReconciliation"],

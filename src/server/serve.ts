@@ -5,6 +5,7 @@ import { leaderLease } from "../api/names.ts";
 import { type DriverOverrides, startBoundaries } from "../boundary/registry.ts";
 import { makeController } from "../controller/resource/controller.ts";
 import { watchHolderPods } from "../controller/resource/holder-pods.ts";
+import { annotateSequences } from "../controller/resource/sequence-backup.ts";
 import { makeUnservedCount } from "../controller/resource/unserved.ts";
 import { runTasks } from "../controller/task/controller.ts";
 import { makeAuth } from "../coordinator/auth.ts";
@@ -265,6 +266,7 @@ const campaign = (
           watchRecovery(stores.central, () => controller.databaseRecovered(), base.clock, signal),
         shared.boundaries.watch((resource) => controller.boundaryChanged(resource), signal),
         watchHolderPods({ ...shared, cache, resources: watches.resources, namespaces, onPod }, signal),
+        annotateSequences({ ...shared, resources: watches.resources }, signal),
         config.tasks &&
           runTasks({ ...shared, namespaces, tasks, observed: cache, resources: taskResources }, signal),
       ]);

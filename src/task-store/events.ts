@@ -1,4 +1,5 @@
 /** Events on a FencedTask: what happened to which attempt, under which token and why. */
+import type { FencedTaskSpec } from "../api/fenced-task.ts";
 import type { EventReason } from "../api/names.ts";
 import { blockReasons, type Task, type TaskAttempt } from "../core/task.ts";
 
@@ -10,7 +11,12 @@ export interface TaskEvent {
 const named = ({ id, held }: TaskAttempt): string =>
   held === undefined ? id : `${held.name ?? id} (token ${held.token})`;
 
-const attemptEvents = (before: TaskAttempt | undefined, now: TaskAttempt, after: Task): TaskEvent[] => {
+const attemptEvents = (
+  before: TaskAttempt | undefined,
+  now: TaskAttempt,
+  after: Task,
+  spec: FencedTaskSpec,
+): TaskEvent[] => {
   const events: TaskEvent[] = [];
   const who = named(now);
   if (before?.held === undefined && now.held !== undefined) {
@@ -29,6 +35,15 @@ const attemptEvents = (before: TaskAttempt | undefined, now: TaskAttempt, after:
     });
   if (before?.end === undefined && now.end?.outcome === "Failed")
     events.push({ reason: "AttemptFailed", note: `${who} failed (${now.end.reason})` });
+  if (
+    before?.end?.interruption === undefined &&
+    now.end?.interruption !== undefined &&
+    spec.onInterruptedExit === undefined
+  )
+    events.push({
+      reason: "InterruptedExit",
+      note: `${who} exited 0 after it was told to stop (${now.end.interruption}) and counts as successful, but its work may be unfinished: set spec.onInterruptedExit to Succeed, Retry or Reconcile`,
+    });
   if (now.refusals > (before?.refusals ?? 0))
     events.push({
       reason: "StaleAttemptRefused",
@@ -79,8 +94,10 @@ const blockEvents = (before: Task, { reason, refusal }: Task): TaskEvent[] =>
     : blockReasons.filter((each) => each === reason).map((each) => ({ reason: each, note: refusal }));
 
 /** What a change of a task stands for, in the order in which it happened. */
-export const taskEvents = (before: Task, after: Task): TaskEvent[] => [
+export const taskEvents = (before: Task, after: Task, spec: FencedTaskSpec): TaskEvent[] => [
   ...blockEvents(before, after),
-  ...after.attempts.flatMap((attempt) => attemptEvents(before.attempts.find(same(attempt)), attempt, after)),
+  ...after.attempts.flatMap((attempt) =>
+    attemptEvents(before.attempts.find(same(attempt)), attempt, after, spec),
+  ),
   ...endEvents(before, after),
 ];

@@ -32,6 +32,7 @@ const readAttempt = (from: FencedTaskStatus["attempts"][number]): TaskAttempt =>
           outcome: from.outcome,
           reason: from.reason ?? "",
           openEffects: from.openEffects,
+          interruption: from.interruption,
           time: parseTime(from.end),
         },
   checks: from.checks,
@@ -50,6 +51,8 @@ export const readTask = (status: FencedTaskStatus | undefined): Task => {
     leaseEnds: status.leaseExpiresAt === undefined ? undefined : parseTime(status.leaseExpiresAt),
     begunAfter: tokenOf(status.begunAfter),
     failures,
+    attemptsWithoutProgress: status.attemptsWithoutProgress ?? 0,
+    effectTokens: (status.effectTokens ?? []).map(tokenOf),
     attemptsStarted,
     attempts: status.attempts.map(readAttempt),
     checkpoint: checkpoint && {
@@ -79,6 +82,7 @@ const writeAttempt = ({
   ...(held?.name !== undefined && { ownerName: held.name }),
   start: formatSecond(start),
   ...(end && { end: formatSecond(end.time), outcome: end.outcome, reason: end.reason }),
+  ...(end?.interruption !== undefined && { interruption: end.interruption }),
   checks,
   refusals,
   openEffects: end?.openEffects ?? 0,
@@ -145,6 +149,8 @@ export const writeTask = (
     ...(isWorking(task) && leaseEnds !== undefined && { leaseExpiresAt: formatSecond(leaseEnds) }),
     begunAfter: String(task.begunAfter),
     failures,
+    ...(task.attemptsWithoutProgress > 0 && { attemptsWithoutProgress: task.attemptsWithoutProgress }),
+    ...(task.effectTokens.length > 0 && { effectTokens: task.effectTokens.map(String) }),
     attemptsStarted,
     refusals,
     ...(checkpoint && {

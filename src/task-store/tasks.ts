@@ -16,8 +16,9 @@ import type { KubeClient, Ref } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
 import type { Metrics } from "../runtime/metrics.ts";
+import { loadTask, needsRestore } from "./backup.ts";
 import { taskEvents } from "./events.ts";
-import { readTask, writeTask } from "./record.ts";
+import { writeTask } from "./record.ts";
 
 export type TaskAnswer =
   /** It stands so now: by this message, or since it was sent before. */
@@ -74,8 +75,10 @@ export const makeTasks = ({ client, clock, events, metrics, resources, log }: Ta
   const report = (object: FencedTask, before: Task, after: Task, now: WallTime): void => {
     const { metadata } = object;
     const { namespace, name, uid } = metadata;
-    for (const event of taskEvents(before, after))
-      events.record({ regarding: { apiVersion, kind: "FencedTask", namespace, name, uid }, ...event });
+    const regarding = { apiVersion, kind: "FencedTask", namespace, name, uid };
+    if (needsRestore(object))
+      events.record({ regarding, reason: "TaskRestored", note: `restored from a backup as ${before.state}` });
+    for (const event of taskEvents(before, after, object.spec)) events.record({ regarding, ...event });
     metrics.taskRefusalsTotal.inc(after.refusals - before.refusals);
     if (after.state !== before.state && hasEnded(after)) metrics.taskResultsTotal.inc({ state: after.state });
     if (after.state !== before.state && (after.state === "Succeeded" || after.state === "Failed"))
@@ -95,14 +98,14 @@ export const makeTasks = ({ client, clock, events, metrics, resources, log }: Ta
         const { object } = read;
         if (tried !== undefined && isDeepStrictEqual(object.status, tried.status))
           return tried.answer(object);
-        const task = readTask(object.status);
+        const task = loadTask(object);
         const now = clock.wall();
         const step = stepTask(task, message, now);
         if (step.outcome === "unchanged") return { outcome: "accepted", changed: false, task, object };
         if (step.outcome === "refused") return { outcome: "refused", task, object };
         const status = writeTask(step.task, object.status, now);
         const answer = (stored: FencedTask): TaskAnswer => {
-          report(stored, task, step.task, now);
+          report(object, task, step.task, now);
           return step.outcome === "stale"
             ? { outcome: "stale", task: step.task, object: stored }
             : { outcome: "accepted", changed: true, task: step.task, object: stored };

@@ -89,6 +89,16 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
     };
     await expect.poll(failing, soon).toEqual(new Set(["forbidden", "unknown_resource"]));
   },
+  async FencelineTaskStalled() {
+    const { namespace } = await world.guarded();
+    // The API server rejects a Job without containers.
+    await world.cluster.apply({
+      apiVersion: "fenceline.dev/v1alpha1",
+      kind: "FencedTask",
+      metadata: { namespace, name: "import" },
+      spec: { resource: "orders", jobTemplate: {} },
+    });
+  },
   async FencelineGuaranteeLost() {
     await world.declare(await world.table());
   },

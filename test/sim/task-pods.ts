@@ -3,8 +3,10 @@
  * task one after the other, under its token, and keeps a checkpoint after each.
  */
 import { agentContainer, gateContainer, lostExitCode } from "../../src/api/agent-config.ts";
+import { injectLabel, podAnnotations } from "../../src/api/injection.ts";
 import type { JobObject } from "../../src/api/k8s.ts";
 import { jobNameLabel, taskLabel } from "../../src/api/names.ts";
+import type { Token } from "../../src/core/token.ts";
 import { answerMs, settleMs } from "../../src/holder/backoff.ts";
 import { makeCoordinatorClient } from "../../src/holder/client.ts";
 import { makeHolder } from "../../src/holder/holder.ts";
@@ -30,6 +32,21 @@ export interface Deeds {
   ends: Map<bigint, "Succeeded" | "Failed">;
 }
 
+/** What every pod of one task consists of and does. */
+export interface Workload {
+  /** Duration of its own init container. */
+  initMs?: number;
+  /** Shutdown time of its native sidecar. The agent keeps renewing meanwhile. */
+  drainMs?: number;
+  /** The kubelet rejects the pod, or its sidecar crashes so that the application never starts. */
+  defect?: "rejected" | "crash loop";
+  /** The first attempt sends a side effect, gets no response and fails. */
+  effect?: "resendable" | "unsafe";
+}
+
+/** Side effects with an unknown outcome, by the task that sent them. */
+export type UnknownEffects = Map<string, { resource: string; token: Token; resendable: boolean }>;
+
 export const fates = [
   "well",
   "fails",
@@ -51,6 +68,8 @@ export interface PodsDeps {
   /** The API server, as the cluster's own parts reach it. */
   admin: KubeClient;
   deeds: (task: string) => Deeds;
+  workload: (task: string) => Workload;
+  effects: UnknownEffects;
   /** False once it is calm. */
   unlucky: (share: number) => boolean;
   note: (what: string) => void;
@@ -59,6 +78,21 @@ export interface PodsDeps {
 }
 
 const ended = (name: string, exitCode: number) => ({ name, state: { terminated: { exitCode } } });
+
+const running = (name: string) => ({ name, started: true, state: { running: {} } });
+const waiting = (name: string, reason: string) => ({ name, state: { waiting: { reason } } });
+
+const podSpec = {
+  restartPolicy: "Never",
+  initContainers: [
+    { name: agentContainer, restartPolicy: "Always" },
+    { name: gateContainer },
+    { name: "migrate" },
+    { name: "proxy", restartPolicy: "Always" },
+  ],
+  containers: [{ name: "app" }],
+};
+const initialized = [running(agentContainer), ended(gateContainer, 0), ended("migrate", 0)];
 
 export const makePods = (deps: PodsDeps) => {
   const { time, dice, network, recorder, replicas, admin, deeds, unlucky, note, fared } = deps;
@@ -84,13 +118,23 @@ export const makePods = (deps: PodsDeps) => {
     started += 1;
     const name = `${job}-${started}`;
     const made = await admin.create(podKind, {
-      metadata: { name, namespace, labels: { [jobNameLabel]: job, [taskLabel]: task } },
-      spec: { containers: [{ name: "app" }] },
+      metadata: {
+        name,
+        namespace,
+        labels: { [jobNameLabel]: job, [taskLabel]: task, [injectLabel]: "true" },
+        annotations: { [podAnnotations.resources]: resource },
+      },
+      spec: podSpec,
       status: { phase: "Pending" },
     });
     if (made.outcome !== "ok") return;
     const { uid } = made.object.metadata;
     const ref = { namespace, name };
+    const { initMs = 0, drainMs = 0, defect, effect } = deps.workload(task);
+    if (defect === "rejected") {
+      await admin.patch(podKind, ref, { status: { phase: "Failed", reason: "SysctlForbidden" } });
+      return finish(job, false);
+    }
     const fate = unlucky(0.7) ? dice.pick(...fates) : "well";
     fared.set(fate, (fared.get(fate) ?? 0) + 1);
     const actor: Actor = makeActor(time, { name, rate: dice.pick(0.97, 1, 1.03) });
@@ -119,6 +163,10 @@ export const makePods = (deps: PodsDeps) => {
       if (state.isOver) return;
       state.isOver = true;
       await actor.gate();
+      if (container === "app" && drainMs > 0) {
+        await report({ containerStatuses: [ended(container, code)], ...more });
+        await clock.sleep(drainMs);
+      }
       const agentCode = holding.view().state === "lost" ? lostExitCode : 0;
       await holding.release();
       if (actor.dead()) return;
@@ -126,8 +174,11 @@ export const makePods = (deps: PodsDeps) => {
       note(`${name}: ${container} ended with ${code}, its agent with ${agentCode}`);
       await report({
         phase: code === 0 ? "Succeeded" : "Failed",
-        initContainerStatuses: [ended(agentContainer, agentCode)],
-        containerStatuses: [ended(container, code)],
+        initContainerStatuses: [
+          ended(agentContainer, agentCode),
+          container === "app" ? ended("proxy", 143) : ended(container, code),
+        ],
+        containerStatuses: [container === "app" ? ended(container, code) : waiting("app", "PodInitializing")],
         ...more,
       });
       await finish(job, code === 0);
@@ -186,9 +237,25 @@ export const makePods = (deps: PodsDeps) => {
     const begin = () => tasks.begin(key, { ...held, id: job }, answerMs);
     const begun = await insist({ clock, random }, Infinity, begin, lost);
     if (begun.kind !== "ok") return exit(gateContainer, 1);
+    await clock.sleep(initMs);
     if (state.isOver) return;
+    if (defect === "crash loop")
+      return void (await report({
+        initContainerStatuses: [...initialized, waiting("proxy", "CrashLoopBackOff")],
+        containerStatuses: [waiting("app", "PodInitializing")],
+      }));
     note(`${name} works under ${token}, from ${begun.value.checkpoint?.sequence ?? 0}`);
-    await report({ phase: "Running", containerStatuses: [{ name: "app", state: { running: {} } }] });
+    await report({
+      phase: "Running",
+      initContainerStatuses: [...initialized, running("proxy")],
+      containerStatuses: [running("app")],
+    });
+    // A later attempt resends the effect, and gets a response.
+    if (effect !== undefined && !deps.effects.delete(task)) {
+      deps.effects.set(task, { resource, token, resendable: effect === "resendable" });
+      did.ends.set(token, "Failed");
+      return exit("app", 1);
+    }
 
     /** It goes on whatever becomes of its right, and says so. */
     const isDeaf = unlucky(0.5);
@@ -218,7 +285,7 @@ export const makePods = (deps: PodsDeps) => {
     if (over()) return exit("app", 137);
     did.ends.set(token, "Succeeded");
     // It says so itself, or its exit code does.
-    if (isDeaf || dice.chance(0.3)) await say("Succeeded");
+    if (isDeaf || unlucky(0.3)) await say("Succeeded");
     return exit("app", 0);
   };
 

@@ -1,9 +1,9 @@
 /** A replica as src/server/serve.ts puts it together, as far as tasks need it: coordinator, routes and a controller that leads. */
-import type { OpenEffects } from "../../src/boundary/port.ts";
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { makeBoundaries } from "../../src/boundary/registry.ts";
+import { watchHolderPods } from "../../src/controller/resource/holder-pods.ts";
 import { addTaskRoutes, type TaskApiDeps } from "../../src/coordinator/task-http.ts";
-import { makeTaskResources } from "../../src/coordinator/task-resource.ts";
+import { makeTaskResources, type TaskResources } from "../../src/coordinator/task-resource.ts";
 import type { MemApi } from "../../src/dev/memapi/memapi.ts";
 import { makeKubeClient } from "../../src/kube/client.ts";
 import type { JsonAnswer, JsonRequest } from "../../src/runtime/http/client.ts";
@@ -55,13 +55,13 @@ interface TaskReplicaDeps {
   api: MemApi;
   /** Under which token something is being said, to whoever carries it out. */
   speaking: AsyncLocalStorage<bigint>;
-  openEffects: () => Promise<OpenEffects>;
+  activity: TaskResources["activity"];
 }
 
 export type TaskReplica = Replica & { apiLink: Link };
 
 export const makeTaskReplica = (
-  { seed, time, dice, network, api, speaking, openEffects }: TaskReplicaDeps,
+  { seed, time, dice, network, api, speaking, activity }: TaskReplicaDeps,
   index: number,
 ): TaskReplica => {
   const name = `replica-${index}`;
@@ -92,14 +92,27 @@ export const makeTaskReplica = (
   const routes = makeRoutes({
     client: makeKubeClient(transport),
     tasks,
-    resources: { ...makeTaskResources(reading), openEffects },
+    resources: { ...makeTaskResources(reading), activity },
   });
   const replica = { isReady: false };
   void process.ready.then(() => {
     replica.isReady = true;
+    if (index === 0)
+      void watchHolderPods(
+        {
+          ...reading,
+          resources: { get: () => undefined },
+          transport,
+          random,
+          metrics: process.metrics,
+          namespaces: undefined,
+          onPod: () => {},
+        },
+        new AbortController().signal,
+      );
     leadTasks(
       { transport, clock, random },
-      { tasks, observed: reading.cache, resources: { openEffects, checkpointMs: async () => undefined } },
+      { tasks, observed: reading.cache, resources: { activity, checkpointMs: async () => undefined } },
     );
   });
   return {
@@ -107,6 +120,7 @@ export const makeTaskReplica = (
     link,
     apiLink,
     coordinator,
+    state: process.state,
     listens: () => replica.isReady,
     tasks: (identity: string, request: JsonRequest) => {
       const { token } = (request.body ?? {}) as { token?: string };

@@ -19,7 +19,8 @@ import { makeDice } from "./dice.ts";
 import { makeNetwork } from "./network.ts";
 import { makeRecorder } from "./recorder.ts";
 import { judgeTask } from "./task-checker.ts";
-import { type Deeds, type Fate, makePods } from "./task-pods.ts";
+import { checkLiveness } from "./task-liveness.ts";
+import { type Deeds, type Fate, makePods, type UnknownEffects, type Workload } from "./task-pods.ts";
 import { makeTaskReplica, type TaskReplica } from "./task-replica.ts";
 import { makeActor, makeTrueTime, trueClock } from "./time.ts";
 
@@ -62,7 +63,7 @@ export const simulateTasks = async (
   const time = makeTrueTime();
   const network = makeNetwork(time, makeFakeRandom(seed + 1));
   const recorder = makeRecorder(time);
-  const state = { isCalm: false, openEffects: 0 };
+  const state = { isCalm: false };
   const unlucky = (share: number): boolean => !state.isCalm && dice.chance(share);
   const violations: TaskViolation[] = [];
   const counts: TaskCounts = {
@@ -86,12 +87,19 @@ export const simulateTasks = async (
   /** Failures on record since a task was last begun anew. */
   const failures = new Map<string, number>();
   const resources = new Map<string, string>();
+  const workloads = new Map<string, Workload>();
+  const effects: UnknownEffects = new Map();
+  /** The latest status of each task, when it was written, and the delay before each retry. */
+  const latest = new Map<string, { task: Task; at: number; retryDelays: number[] }>();
 
   const committedTask = (now: FencedTask, was: FencedTask | undefined): void => {
     const { name } = now.metadata;
     const [before, after] = [was === undefined ? newTask : readTask(was.status), readTask(now.status)];
     if (isDeepStrictEqual(before, after)) return;
     say(`${name} is ${after.state} (${after.reason}) under ${after.generation}`);
+    const { at, retryDelays = [] } = latest.get(name) ?? {};
+    if (at !== undefined && after.attemptsStarted > before.attemptsStarted) retryDelays.push(time.now() - at);
+    latest.set(name, { task: after, at: time.now(), retryDelays });
     const wrong = judgeTask(before, after, deedsOf(name), speaking.getStore());
     if (hasEnded(before) && !hasEnded(after)) {
       failures.set(name, 0);
@@ -129,8 +137,13 @@ export const simulateTasks = async (
   });
   const admin = makeKubeClient(api.transport({ name: "admin" }));
 
-  const openEffects = async () => ({ open: state.openEffects, sent: 0, unknown: state.openEffects });
-  const replicaDeps = { seed, time, dice, network, api, speaking, openEffects };
+  const activity = async ({ name }: { name: string }) => ({
+    effects: [...effects.values()]
+      .filter(({ resource }) => resource === name)
+      .map(({ token, resendable }) => ({ tokens: [token], inFlight: false, resendable })),
+    checkpointTokens: [],
+  });
+  const replicaDeps = { seed, time, dice, network, api, speaking, activity };
   const replicas: TaskReplica[] = [];
   const fared = new Map<Fate, number>();
   const pods = makePods({
@@ -141,6 +154,8 @@ export const simulateTasks = async (
     replicas: () => replicas,
     admin,
     deeds: deedsOf,
+    workload: (task) => workloads.get(task) ?? {},
+    effects,
     unlucky,
     note: say,
     fared,
@@ -152,26 +167,26 @@ export const simulateTasks = async (
     await admin.create(fencedResourceKind, { metadata: { namespace, name }, spec: { lease } } as never);
   for (let index = 0; index < 2; index += 1) replicas.push(makeTaskReplica(replicaDeps, index));
 
-  const names = dice.many(4, (index) => `task-${index}`);
-  for (const name of names) {
-    const resource = dice.pick("orders", "stock");
-    resources.set(name, resource);
-    counts.tasks += 1;
-    const template = { spec: { suspend: dice.chance(0.2), template: { spec: { containers: [] } } } };
+  const create = async (name: string, spec: object, workload: Workload): Promise<void> => {
+    const jobTemplate = { spec: { suspend: unlucky(0.2), template: { spec: { containers: [] } } } };
     const { metadata: _, ...rest } = fencedTaskKind.parse({
       metadata: { namespace, name, uid: "-", resourceVersion: "-" },
-      spec: {
-        resource,
-        jobTemplate: template,
-        maxAttempts,
-        backoffSeconds: dice.int(0, 5),
-        ...(dice.chance(0.3) && { progressDeadlineSeconds: 60 }),
-      },
+      spec: { resource: "orders", jobTemplate, maxAttempts, backoffSeconds: dice.int(0, 5), ...spec },
     });
-    time.at(
-      dice.int(0, 10_000),
-      () => void admin.create(fencedTaskKind, { ...rest, metadata: { namespace, name } }),
-    );
+    resources.set(name, rest.spec.resource);
+    workloads.set(name, workload);
+    counts.tasks += 1;
+    await admin.create(fencedTaskKind, { ...rest, metadata: { namespace, name } });
+  };
+  const names = dice.many(4, (index) => `task-${index}`);
+  for (const name of names) {
+    const spec = {
+      resource: dice.pick("orders", "stock"),
+      maxBackoffSeconds: 10,
+      ...(dice.chance(0.3) && { progressDeadlineSeconds: 60 }),
+    };
+    const workload = { initMs: dice.pick(0, 0, 2_000), drainMs: dice.pick(0, 0, 3_000) };
+    time.at(dice.int(0, 10_000), () => void create(name, spec, workload));
   }
 
   const operator = makeActor(time, { name: "operator" });
@@ -203,9 +218,12 @@ export const simulateTasks = async (
         return void end(replica.link.add({ losesAnswers: 0.3, doubles: 0.3, stalls: 0.2, stallMs: 10_000 }));
       case 3:
         return replica.actor.jump(dice.int(-60, 60) * minuteMs);
-      case 4:
-        state.openEffects += 1;
-        return void end(() => (state.openEffects -= 1));
+      case 4: {
+        const name = dice.pick(...(names as [string]));
+        const token = (latest.get(name)?.task ?? newTask).generation;
+        effects.set(name, { resource: resources.get(name) ?? "", token, resendable: dice.chance(0.3) });
+        return void time.at(time.now() + mishapMost, () => effects.delete(name));
+      }
       case 5:
       case 6:
         return void coordinator.force(`${namespace}/${dice.pick("orders", "stock")}`, "it is late", 10_000);
@@ -240,6 +258,9 @@ export const simulateTasks = async (
   for (const [name, { state: stood, reason }] of stands)
     if (stood !== "Succeeded")
       violations.push({ invariant: "stuck", message: `${name} is ${stood} (${reason}) for ever` });
+  const retryDelays = (name: string) => latest.get(name)?.retryDelays ?? [];
+  const report = (invariant: string, message: string) => void violations.push({ invariant, message });
+  await checkLiveness({ time, dice, admin, create, read: found, retryDelays, report }, seed);
   for (const { coordinator } of replicas) coordinator.drain();
   return { violations, counts, fared };
 };

@@ -22,6 +22,7 @@ export interface ControllerProcess {
   metrics: ReturnType<typeof makeMetrics>;
   /** Leases as this process sees them. */
   leases: Reflector<LeaseObject>;
+  resources: Reflector<FencedResource>;
   lead(): void;
   /** Leadership ends; resolves when all that ran has ended. */
   depose(): Promise<void>;
@@ -95,6 +96,7 @@ export const startController = (options: {
   const process: ControllerProcess = {
     metrics,
     leases,
+    resources,
     lead() {
       leadership = new AbortController();
       work = controller.run(leadership.signal);

@@ -1,6 +1,7 @@
 /** The controller of tasks, on whatever way to an API server a test has. */
 import { runTasks, type TaskControllerDeps } from "../../src/controller/task/controller.ts";
 import { makeLeaseCache } from "../../src/coordinator/lease-cache.ts";
+import { noActivity } from "../../src/core/task-retry.ts";
 import { makeKubeClient } from "../../src/kube/client.ts";
 import { makeLeases } from "../../src/kube/leases.ts";
 import { silentLogger } from "../../src/runtime/logger.ts";
@@ -35,7 +36,7 @@ export const leadTasks = (needed: Needed, more: Partial<TaskControllerDeps> = {}
       leases: makeLeases(client),
       observed: makeLeaseCache(needed.clock),
       resources: {
-        openEffects: async () => ({ open: 0, sent: 0, unknown: 0 }),
+        activity: async () => noActivity,
         checkpointMs: async () => undefined,
       },
       log: silentLogger,

@@ -14,7 +14,12 @@ import { advance } from "../../postgres/statements/advance.ts";
 import { type Blocker, evict } from "../../postgres/statements/evict.ts";
 import { currentLogin, grantIssuer } from "../../postgres/statements/grant-issuer.ts";
 import { mark } from "../../postgres/statements/mark.ts";
-import { adoptedEffects, lastCheckpoint, openEffects } from "../../postgres/statements/open-effects.ts";
+import {
+  adoptedEffects,
+  lastCheckpoint,
+  openEffects,
+  taskActivity,
+} from "../../postgres/statements/open-effects.ts";
 import { reopen } from "../../postgres/statements/reopen.ts";
 import { inPsql, type Statement } from "../../postgres/sql.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -215,6 +220,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
 
     takeDecisions: (signal) => takeDecisions(database, resource, signal),
     openEffects: (options = {}) => ifKept(openEffects(resource), options),
+    taskActivity: () => ifKept(taskActivity(resource), {}),
     adoptedEffects: async (tokens) => (await ifKept(adoptedEffects(resource, tokens), {}))?.adopted,
     checkpointMs: async (signal) => (await ifKept(lastCheckpoint(resource), { signal }))?.ago ?? undefined,
 

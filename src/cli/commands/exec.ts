@@ -33,6 +33,7 @@ export interface ExecFlags extends CoordinatorFlags {
   resource?: string;
   /** Instead: what it holds is the task's. */
   task?: string;
+  skipSucceeded?: boolean;
   /** Seconds; `--no-wait` gives false. Left out: for as long as it takes. */
   wait?: string | false;
   /** Seconds between SIGTERM and SIGKILL. */
@@ -59,12 +60,14 @@ const checkedLabel = (label: string): string => {
 };
 
 /** What `--resource` or `--task` names. */
-const checkedName = ({ resource, task }: ExecFlags): string => {
+const checkedName = ({ resource, task, skipSucceeded }: ExecFlags): string => {
   const text = resource ?? task;
   if (text === undefined)
     throw new CliError("usage", "--resource or --task is required: write namespace/name");
   if (resource !== undefined && task !== undefined)
     throw new CliError("usage", "--task names a resource by itself: leave out --resource");
+  if (skipSucceeded === true && task === undefined)
+    throw new CliError("usage", "--skip-succeeded requires --task");
   if (resourceText.safeParse(text).success) return text;
   throw new CliError(
     "usage",
@@ -89,9 +92,12 @@ export const exec = async (flags: ExecFlags, argv: readonly string[], deps: CliD
   const descriptors = listInheritedDescriptors();
   const access = await reach(flags, name.split("/")[0] ?? "", deps, { gateway: flags.gateway });
   try {
-    const { task } = flags;
+    const { skipSucceeded = false, task } = flags;
     const resource = task === undefined ? name : await resourceOf(task, access, deps);
-    return await hold({ resource, task, command, descriptors, label, graceMs, waitMs, access }, deps);
+    return await hold(
+      { resource, task, skipSucceeded, command, descriptors, label, graceMs, waitMs, access },
+      deps,
+    );
   } finally {
     await access.close();
   }
@@ -105,6 +111,7 @@ const resourceOf = async (task: string, { tasks }: CoordinatorAccess, deps: CliD
 interface Plan {
   resource: string;
   task: string | undefined;
+  skipSucceeded: boolean;
   command: readonly string[];
   descriptors: readonly number[];
   label: string;
@@ -175,7 +182,7 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
 };
 
 const run = async (
-  { resource, task, command, descriptors, graceMs, access }: Plan,
+  { resource, task, skipSucceeded, command, descriptors, graceMs, access }: Plan,
   token: Token,
   holding: HolderAttempt,
   say: (text: string) => void,
@@ -189,10 +196,10 @@ const run = async (
   const attempt =
     task === undefined
       ? undefined
-      : await beginAttempt({ ...deps, task, tasks: access.tasks, holding, token, say });
+      : await beginAttempt({ ...deps, task, skipSucceeded, tasks: access.tasks, holding, token, say });
   if (typeof attempt === "string") {
     tellRelease(await holding.release(), token, holding.lost.aborted, say);
-    return exitCode(attempt, true);
+    return attempt === "skipped" ? 0 : exitCode(attempt, true);
   }
   if (holding.lost.aborted) {
     await attempt?.end("lost");

@@ -6,6 +6,7 @@
  */
 import { parse, stringify } from "yaml";
 import { z } from "zod";
+import { backupAnnotation } from "../../api/backup.ts";
 import { objectMetaSchema } from "../../api/k8s.ts";
 import { group, leaderLease, resourceLabel } from "../../api/names.ts";
 import { KubeError } from "../../kube/errors.ts";
@@ -86,7 +87,10 @@ const eventKind = kindOf(
 );
 
 const ofOurs = (texts: Record<string, string> = {}): Record<string, string> =>
-  Object.fromEntries(Object.entries(texts).filter(([name]) => name.startsWith(`${group}/`)));
+  // The backup annotation contains the checkpoint.
+  Object.fromEntries(
+    Object.entries(texts).filter(([name]) => name.startsWith(`${group}/`) && name !== backupAnnotation),
+  );
 
 const shownMeta = ({ labels, annotations, ownerReferences: _ownerReferences, ...metadata }: ObjectMeta) => ({
   ...metadata,

@@ -1,10 +1,13 @@
 /** `fenceline tasks`: where a task stands, what each attempt at it came to, and what an operator decides. */
+import { splitCode } from "../../api/checks.ts";
 import type { FencedTask, FencedTaskStatus } from "../../api/fenced-task.ts";
+import { taskLabel } from "../../api/names.ts";
+import { classifyPod, describePod } from "../../core/pod.ts";
 import type { TaskState } from "../../core/task.ts";
 import { messageOf } from "../../core/message.ts";
 import type { WallTime } from "../../core/time.ts";
 import type { DecisionBody } from "../../holder/task-client.ts";
-import { fencedTaskKind } from "../../kube/kinds.ts";
+import { attemptPodKind, fencedResourceKind, fencedTaskKind } from "../../kube/kinds.ts";
 import { keyOf, type ResourceName } from "../../kube/leases.ts";
 import type { KubeClient } from "../../kube/types.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
@@ -157,6 +160,33 @@ const heldNow = async (client: KubeClient, resource: ResourceName, now: () => Wa
   }
 };
 
+/** Why an unfinished task is not advancing. Objects that the user may not read are reported as such. */
+const diagnose = async (
+  client: KubeClient,
+  { metadata, spec, status = untouched }: FencedTask,
+): Promise<[string, string][]> => {
+  if (!["Pending", "Leased", "Running"].includes(status.state)) return [];
+  const { namespace, name } = metadata;
+  const facts: [string, string][] = [];
+  const blocked = status.conditions?.find((each) => each.status === "False");
+  if (blocked !== undefined) facts.push(["Blocked", splitCode(blocked.message).message]);
+  try {
+    const resource = await client.get(fencedResourceKind, { namespace, name: spec.resource });
+    if (resource.outcome === "absent" && status.reason !== "ResourceMissing")
+      facts.push(["Blocked", `FencedResource ${namespace}/${spec.resource} does not exist: create it`]);
+    const pods = await readPages(client, attemptPodKind, {
+      namespace,
+      labelSelector: `${taskLabel}=${name}`,
+    });
+    for (const pod of pods)
+      if (pod.status?.phase !== "Succeeded" && pod.status?.phase !== "Failed")
+        facts.push(["Pod", `${pod.metadata.name} is ${describePod(classifyPod(pod))}`]);
+  } catch (error) {
+    facts.push(["Not checked", messageOf(error)]);
+  }
+  return facts.map(([title, text]) => [title, printable(text)]);
+};
+
 export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promise<void> => {
   const output = outputOf(flags.output);
   const { client, namespace, close } = connect(flags, deps);
@@ -188,6 +218,7 @@ export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promi
       const resource = { namespace: ref.namespace, name: found.object.spec.resource };
       facts.push(["Held by", printable(await heldNow(client, resource, () => deps.clock.wall()))]);
     }
+    facts.push(...(await diagnose(client, found.object)));
     if (decision !== undefined)
       facts.push([
         "Decided",

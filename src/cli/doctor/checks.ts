@@ -52,6 +52,7 @@ import {
   judgeTasks,
   judgeWaiters,
 } from "./resources.ts";
+import { checkTaskProgress } from "./tasks.ts";
 import { clusterRights, installerRights, servedRights, systemRights } from "./permissions.ts";
 
 const specs = async <T extends KubeObject & { spec: object }>(
@@ -176,7 +177,11 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
       await cluster.resources(),
       await readPages(cluster.client, fencedSequenceKind, { namespace: undefined }),
     ),
-  FL014: async ({ resources, tasks }) => [...judgeEffects(await resources()), ...judgeTasks(await tasks())],
+  FL014: async ({ resources, tasks }) => [
+    ...judgeEffects(await resources()),
+    ...judgeTasks(await tasks()),
+    ...checkTaskProgress(await tasks(), await resources()),
+  ],
 
   async FL015(cluster, scope) {
     for (const code of ["FL007", "FL008"] as const)

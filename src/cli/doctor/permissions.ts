@@ -26,13 +26,13 @@ export const clusterRights = rightsOf([
 /** In each namespace that is served. */
 export const servedRights = rightsOf([
   ["coordination.k8s.io", ["leases"], ["get", "list", "watch", "create", "update"]],
-  [group, ["fencedresources", "fencedtasks"], ["get", "list", "watch"]],
+  [group, ["fencedresources", "fencedtasks"], ["get", "list", "watch", "patch"]],
   [group, ["fencedresources/status", "fencedtasks/status"], ["update", "patch"]],
   ["events.k8s.io", ["events"], ["create", "patch"]],
   ["", ["limitranges"], ["list", "watch"]],
   ["", ["pods"], ["get", "list", "watch"]],
-  ["batch", ["jobs"], ["get", "list", "watch", "create", "patch"]],
   ["", ["configmaps"], ["get", "list", "watch", "patch"], authorityMap],
+  ["batch", ["jobs"], ["get", "list", "watch", "create", "patch", "delete"]],
   ["", ["configmaps"], ["create"]],
 ]);
 

@@ -11,6 +11,7 @@ import { raiseAbove } from "../../token-store/raise.ts";
 import { sequenceState } from "../../token-store/status.ts";
 import type { Trouble } from "./conditions.ts";
 import { checkMs, type ReconcileContext } from "./context.ts";
+import { readSequenceBackup } from "./sequence-backup.ts";
 import { planSequence, type SequenceInput } from "./sequence-plan.ts";
 import type { PendingEvent } from "./events.ts";
 import { numberOf } from "./status-mirror.ts";
@@ -180,6 +181,7 @@ export const reconcileSequence = async (
       lease,
       mirrored: { granted: numberOf(tokens?.granted), ceiling: numberOf(tokens?.ceiling) },
       mark,
+      backup: readSequenceBackup(object),
       restored: memory.repaired < restores ? memory.highest : undefined,
     },
     shown,

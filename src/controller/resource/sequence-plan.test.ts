@@ -165,3 +165,16 @@ describe("what is to be done to a sequence", () => {
     }
   });
 });
+
+test.each<[string, SequenceState, bigint | undefined, bigint, object]>([
+  ["opens a missing sequence above it", missing, 64n, 0n, { kind: "open", at: 64n + safetyJump }],
+  ["raises an existing sequence", open(0n), 64n, 0n, { kind: "repair", seen: 64n }],
+  ["jumps only once", open(64n + safetyJump), 64n, 0n, { kind: "consistent" }],
+  ["needs a floor if it records no tokens", missing, undefined, 0n, { reason: "SequenceMissing" }],
+  ["accepts that floor", missing, undefined, 9n, { kind: "open", at: 9n }],
+  ["cannot use up the range", missing, believable + 1n, 0n, { reason: "ImplausibleMark" }],
+  ["is believed near the floor", missing, believable + 1n, believable, { kind: "open" }],
+])("a restored backup %s", (_name, sequence, saved, floor, plan) => {
+  const backup = { ceiling: saved === undefined ? undefined : t(saved) };
+  expect(planSequence(input(sequence, { backup, floor: t(floor) }))).toMatchObject(plan);
+});

@@ -3,6 +3,7 @@
  *
  * | sequence | and | plan |
  * | --- | --- | --- |
+ * | any of ours | the FencedResource was restored from a backup | open or repair with a safety jump above the backup |
  * | missing, unopened | never seen before, or Lease or mark show how far it went | open above everything known |
  * | missing, unopened | seen before, nothing left that shows it | stuck, until a floor is given |
  * | copied | by this cluster | open above everything known, with a safety jump |
@@ -31,6 +32,8 @@ export interface SequenceInput {
   mark: Token | undefined;
   /** Highest number seen before the API server's history went back; undefined while it did not. */
   restored: Token | undefined;
+  /** Set if the FencedResource was restored from an object-level backup, with the ceiling that it recorded. */
+  backup?: { ceiling: Token | undefined } | undefined;
 }
 
 export type SequencePlan =
@@ -62,6 +65,41 @@ const foreign = (issuer: string): SequencePlan =>
 
 /** The next thing to do. Each but `consistent` and `stuck` is followed by another look. */
 export const planSequence = (input: SequenceInput): SequencePlan => {
+  const plan = planByState(input);
+  return input.backup === undefined || plan.kind === "stuck"
+    ? plan
+    : planAfterBackup(input, input.backup.ceiling, plan);
+};
+
+/** Tokens granted after the backup are unknown, so the sequence skips a safety jump. */
+const planAfterBackup = (
+  input: SequenceInput,
+  saved: Token | undefined,
+  plan: SequencePlan,
+): SequencePlan => {
+  const { sequence } = input;
+  const why = "the FencedResource was restored from a backup";
+  const known = highestKnown(input, "ceiling" in sequence ? sequence.ceiling : noToken);
+  if (saved === undefined)
+    return plan.kind === "open" && known === noToken
+      ? stuck(
+          "SequenceMissing",
+          `${why} that does not record its tokens: set spec.tokens.floor above every token that was granted`,
+        )
+      : plan;
+  // Any editor can write the annotation, so it must not bypass the permission that a large floor requires.
+  if (saved > known + believable)
+    return stuck(
+      "ImplausibleMark",
+      `${why} that records token ${saved}, more than 2^32 above any known token: set spec.tokens.floor to it, which requires the verb force`,
+    );
+  if (plan.kind === "open") return { kind: "open", at: higher(plan.at, jumped(saved)), why };
+  return plan.kind === "consistent" && plan.ceiling < jumped(saved)
+    ? { kind: "repair", seen: higher(known, saved), why }
+    : plan;
+};
+
+const planByState = (input: SequenceInput): SequencePlan => {
   const { sequence, issuer } = input;
   switch (sequence.state) {
     case "unavailable":

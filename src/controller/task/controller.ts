@@ -2,6 +2,7 @@
 import type { FencedTask } from "../../api/fenced-task.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
 import { taskLabel } from "../../api/names.ts";
+import { isStalled } from "../../core/task-retry.ts";
 import { taskStates } from "../../core/task.ts";
 import type { Change } from "../../kube/cache.ts";
 import { attemptPodKind, fencedTaskKind, jobKind } from "../../kube/kinds.ts";
@@ -12,14 +13,17 @@ import { watchIn } from "../../kube/scoped.ts";
 import type { Kind, KubeObject, Transport } from "../../kube/types.ts";
 import type { Random } from "../../runtime/clock.ts";
 import type { Metrics } from "../../runtime/metrics.ts";
-import { makeTaskMemory, reconcileTask, resourceOf, type TaskDeps, type TaskMemory } from "./reconcile.ts";
+import { readTask } from "../../task-store/record.ts";
+import { recordPod } from "./pod-history.ts";
+import { reconcileTask, resourceOf, type TaskDeps } from "./reconcile.ts";
+import { makeTaskMemory, type TaskMemory } from "./view.ts";
 
 export interface TaskControllerDeps extends TaskDeps {
   transport: Transport;
   /** Left out: all. */
   namespaces: readonly string[] | undefined;
   random: Random;
-  metrics: Pick<Metrics, "queues" | "tasks">;
+  metrics: Pick<Metrics, "queues" | "tasks" | "tasksStalled">;
 }
 
 /** Reconciles at a time: each waits for the API server most of the time. */
@@ -52,6 +56,12 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
   const index = { jobs: makeTaskIndex<JobObject>(), pods: makeTaskIndex<AttemptPod>() };
   let isSynced = false;
 
+  const getMemory = (key: string): TaskMemory => {
+    const memory = memories.get(key) ?? makeTaskMemory();
+    memories.set(key, memory);
+    return memory;
+  };
+
   const reconcile = async (key: string): Promise<Reconciled> => {
     const [namespace = "", name = ""] = key.split("/");
     const object = tasks.get({ namespace, name });
@@ -59,13 +69,11 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
       memories.delete(key);
       return {};
     }
-    const memory = memories.get(key) ?? makeTaskMemory();
-    memories.set(key, memory);
     const lease = observed.get(resourceOf(object));
     return reconcileTask(
       deps,
       { object, jobs: index.jobs.of(key), pods: index.pods.of(key), lease },
-      memory,
+      getMemory(key),
       signal,
     );
   };
@@ -89,10 +97,14 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
     );
   const countNone = (): void => {
     for (const state of taskStates) metrics.tasks.set({ state }, 0);
+    metrics.tasksStalled.set(0);
   };
   countNone();
-  const count = ({ status }: FencedTask, by: 1 | -1): void =>
-    metrics.tasks.inc({ state: status?.state ?? "Pending" }, by);
+  const count = ({ spec, status }: FencedTask, by: 1 | -1): void => {
+    const task = readTask(status);
+    metrics.tasks.inc({ state: task.state }, by);
+    if (!spec.suspend && isStalled(task)) metrics.tasksStalled.inc(by);
+  };
   const noteTask = (change: Change<FencedTask>): string => {
     if (change.type === "modified") count(change.previous, -1);
     count(change.object, change.type === "deleted" ? -1 : 1);
@@ -105,6 +117,8 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
   });
   const pods = watch(attemptPodKind, (change) => {
     index.pods.note(change);
+    const memory = getMemory(taskOf(change.object));
+    memory.history = recordPod(memory.history, change.object, change.type === "deleted");
     return taskOf(change.object);
   });
 

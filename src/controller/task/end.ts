@@ -1,38 +1,42 @@
 /**
- * How an attempt ended, by what its pod, its Job and the Lease of the resource show.
+ * Determines the outcome of an attempt from its pod, its Job and the resource's Lease.
  *
- * | its work | the Lease | end |
+ * | work | Lease | outcome |
  * | --- | --- | --- |
- * | done: the app ended with 0 | names it, or says that it gave the resource back | Succeeded |
- * | done | says that it lost the resource | Moved |
- * | done | has forgotten it | Unknown |
- * | failed: the app's own exit code | says that it lost the resource | Moved |
- * | failed | else | Failed |
- * | moved: ended from outside | | Moved |
- * | works, or nothing shows it | says that it lost the resource, or did not renew it | Moved |
- * | works, its app never started | says for 10 s that it gave the resource back | Moved |
- * | works | else | none; Failed when it is over time |
- * | nothing shows it | names it | none; Failed when it is over time |
- * | nothing shows it | else, for 10 s | Moved where its Job goes on, else Unknown |
+ * | any | lost | Moved |
+ * | done: exit code 0 | held, expired or released | Succeeded; `onInterruptedExit` if it was told to stop first |
+ * | done | forgotten | Unknown |
+ * | failed: the application's own exit code | | Failed |
+ * | moved: stopped from outside | | Moved |
+ * | exited: the pod is shutting down | not expired | none: the agent's exit code will show whether the lease was valid |
+ * | working, exited or gone | expired | Moved |
+ * | working, never started | released for 10 s | Moved |
+ * | working | other | none; Failed after a deadline |
+ * | gone | held | none; Failed after a deadline |
+ * | gone | other, for 10 s | Moved if its Job continues, else Unknown |
  */
-import { agentContainer, gateContainer, lostExitCode } from "../../api/agent-config.ts";
+import { lostExitCode } from "../../api/agent-config.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
 import { type LeaseView, validCredit } from "../../core/lease.ts";
+import { agentContainer } from "../../core/pod-roles.ts";
+import { classifyPod } from "../../core/pod.ts";
+import { type InterruptedExitPolicy, resolveInterruptedExit } from "../../core/task-retry.ts";
 import type { AttemptEnd, TaskAttempt } from "../../core/task.ts";
 
-/** What became of the work of one attempt. */
+/** The state of one attempt's work. */
 export type SeenWork =
   | { kind: "working"; started: boolean }
-  | { kind: "done" }
+  | { kind: "exited" }
+  | { kind: "done"; interruption?: string | undefined }
   | { kind: "failed"; reason: string }
   | { kind: "moved"; reason: string }
-  /** Neither a pod nor a Job that has counted it. `goesOn`: its Job is there, and may start another pod. */
+  /** There is no pod, and no Job has counted one. `goesOn`: the Job exists and may start another pod. */
   | { kind: "gone"; goesOn: boolean };
 
 /** What the Lease says of one attempt. `expired`: it names it, and nobody has renewed it for its whole term. */
 export type SeenRight = "held" | "expired" | "released" | "lost" | "forgotten";
 
-export type SeenEnd = Pick<AttemptEnd, "outcome" | "reason">;
+export type SeenEnd = Omit<AttemptEnd, "openEffects">;
 
 type JobState = "complete" | "failed" | "late" | "exhausted" | "unfinished";
 
@@ -54,30 +58,68 @@ export const jobState = ({ spec, status }: JobObject): JobState => {
   return has(["Failed"]) ? "failed" : "unfinished";
 };
 
-const ours: readonly string[] = [agentContainer, gateContainer];
+export const isTerminal = ({ status }: AttemptPod): boolean =>
+  status?.phase === "Succeeded" || status?.phase === "Failed";
 
-const endedPod = ({ metadata, status }: AttemptPod, job: JobState | undefined): SeenWork => {
-  const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
-  const exits = containers.map(({ name, state }) => ({ name, code: state?.terminated?.exitCode ?? 0 }));
-  if (exits.some(({ name, code }) => name === agentContainer && code === lostExitCode))
-    return { kind: "moved", reason: "LeaseLost" };
-  if (status?.phase === "Succeeded") return { kind: "done" };
-  if (job === "late") return { kind: "failed", reason: "DeadlineExceeded" };
+const podDeleted = "PodDeleted";
+
+/** Why the pod was told to stop, if it was. */
+export const findInterruption = ({ metadata, status }: AttemptPod): string | undefined => {
   const disruption = status?.conditions?.find(
     (each) => each.type === "DisruptionTarget" && each.status === "True",
   );
-  if (disruption !== undefined) return { kind: "moved", reason: disruption.reason ?? "Disrupted" };
-  if (job === "exhausted") return { kind: "failed", reason: "BackoffLimitExceeded" };
-  if (metadata.deletionTimestamp !== undefined) return { kind: "moved", reason: "PodDeleted" };
-  return exits.some(({ name, code }) => !ours.includes(name) && code !== 0)
-    ? { kind: "failed", reason: "ExitCode" }
-    : { kind: "moved", reason: status?.reason ?? "NotStarted" };
+  if (disruption !== undefined) return disruption.reason ?? "Disrupted";
+  return metadata.deletionTimestamp === undefined ? undefined : podDeleted;
+};
+
+interface ExitContext {
+  /** The uids of pods whose application was seen to exit before any interruption. */
+  uninterrupted: readonly string[];
+  policy: InterruptedExitPolicy | undefined;
+}
+
+const hasLostLease = ({ status }: AttemptPod): boolean =>
+  status?.initContainerStatuses?.find(({ name }) => name === agentContainer)?.state?.terminated?.exitCode ===
+  lostExitCode;
+
+const unsuccessfulPod = (
+  pod: AttemptPod,
+  job: JobState | undefined,
+  interruption: string | undefined,
+): SeenWork => {
+  if (job === "exhausted" && (interruption ?? podDeleted) === podDeleted)
+    return { kind: "failed", reason: "BackoffLimitExceeded" };
+  if (interruption !== undefined) return { kind: "moved", reason: interruption };
+  const { outcome, cause } = classifyPod(pod);
+  return outcome === "Failed" && cause?.role !== "agent"
+    ? { kind: "failed", reason: cause?.reason === "OOMKilled" ? cause.reason : "ExitCode" }
+    : { kind: "moved", reason: pod.status?.reason ?? "NotStarted" };
+};
+
+const endedPod = (
+  pod: AttemptPod,
+  job: JobState | undefined,
+  { uninterrupted, policy }: ExitContext,
+): SeenWork => {
+  if (hasLostLease(pod)) return { kind: "moved", reason: "LeaseLost" };
+  // When the kubelet stops a pod itself, it sets a reason, and only after the containers have exited.
+  const { phase, reason } = pod.status ?? {};
+  const exitedFirst = reason === undefined && uninterrupted.includes(pod.metadata.uid);
+  const interruption = exitedFirst ? undefined : findInterruption(pod);
+  if (phase === "Succeeded") return { kind: "done", interruption };
+  if (job === "late" && !exitedFirst) return { kind: "failed", reason: "DeadlineExceeded" };
+  // A pod can fail although its application exited 0: the kubelet evicted it, or a mesh proxy exited non-zero.
+  const stoppedBy = interruption ?? reason;
+  if (classifyPod(pod).outcome === "Succeeded" && (stoppedBy === undefined || policy !== undefined))
+    return { kind: "done", interruption: stoppedBy };
+  return unsuccessfulPod(pod, job, interruption);
 };
 
 const withoutPod = (job: JobState | undefined): SeenWork => {
   switch (job) {
     case "complete":
-      return { kind: "done" };
+      // The pod was deleted unobserved, possibly while the application was running.
+      return { kind: "done", interruption: podDeleted };
     case "late":
       return { kind: "failed", reason: "DeadlineExceeded" };
     case "exhausted":
@@ -90,18 +132,16 @@ const withoutPod = (job: JobState | undefined): SeenWork => {
   }
 };
 
-export const workOf = (pod: AttemptPod | undefined, job: JobObject | undefined): SeenWork => {
+export const workOf = (
+  pod: AttemptPod | undefined,
+  job: JobObject | undefined,
+  context: ExitContext,
+): SeenWork => {
   const state = job === undefined ? undefined : jobState(job);
   if (pod === undefined) return withoutPod(state);
-  const { phase, containerStatuses } = pod.status ?? {};
-  return phase === "Succeeded" || phase === "Failed"
-    ? endedPod(pod, state)
-    : {
-        kind: "working",
-        started:
-          containerStatuses?.some(({ state }) => (state?.running ?? state?.terminated) !== undefined) ===
-          true,
-      };
+  if (isTerminal(pod)) return endedPod(pod, state, context);
+  const { outcome, started } = classifyPod(pod);
+  return outcome === undefined ? { kind: "working", started } : { kind: "exited" };
 };
 
 export const rightOf = (
@@ -130,15 +170,18 @@ const moved = (reason: string): SeenEnd => ({ outcome: "Moved", reason });
 export const endOf = (
   work: SeenWork,
   right: SeenRight,
-  { late, rightMs }: { late: string | undefined; rightMs: number },
+  { late, rightMs, policy }: { late: string | undefined; rightMs: number; policy: ExitContext["policy"] },
 ): SeenEnd | undefined => {
   if (work.kind === "moved") return moved(work.reason);
   if (right === "lost") return moved("LeaseLost");
   switch (work.kind) {
     case "done":
-      return right === "forgotten"
-        ? { outcome: "Unknown", reason: "LeaseForgotten" }
-        : { outcome: "Succeeded", reason: "Completed" };
+      if (right === "forgotten") return { outcome: "Unknown", reason: "LeaseForgotten" };
+      return work.interruption === undefined
+        ? { outcome: "Succeeded", reason: "Completed" }
+        : resolveInterruptedExit(work.interruption, policy);
+    case "exited":
+      return right === "expired" ? moved("LeaseExpired") : undefined;
     case "failed":
       return { outcome: "Failed", reason: work.reason };
     case "working":

@@ -7,6 +7,7 @@ import { wallTime } from "../../core/time.ts";
 import type { Token } from "../../core/token.ts";
 import { jobNameLabel } from "../../api/names.ts";
 import { planTask, type TaskPlan, type TaskView } from "./plan.ts";
+import { emptyPodHistory } from "./pod-history.ts";
 
 const start = wallTime(0n);
 const uid = "the-task";
@@ -61,7 +62,11 @@ const pod = ({
       labels: { [jobNameLabel]: "import-1" },
       ...(deleted === true && { deletionTimestamp: "2026-01-01T00:00:00Z" }),
     },
-    spec: { containers: [{ name: "app" }] },
+    spec: {
+      restartPolicy: "Never",
+      initContainers: [{ name: agentContainer, restartPolicy: "Always" }, { name: gateContainer }],
+      containers: [{ name: "app" }],
+    },
     status: {
       phase,
       reason,
@@ -101,8 +106,10 @@ const viewOf = ({ spec, deleted, task, since, ...rest }: Given): TaskView => ({
   task: { ...newTask, attemptsStarted: task?.attempts?.length ?? 0, ...task },
   jobs: [],
   pods: [],
+  history: emptyPodHistory,
+  hasLease: true,
   right: "held",
-  since: { right: 0, held: 0, checkpoint: 0, job: 0, end: 0, ...since },
+  since: { pod: 0, right: 0, held: 0, checkpoint: 0, job: 0, end: 0, ...since },
   leaseMs: Infinity,
   pauseMs: 0,
   ...rest,
@@ -120,6 +127,10 @@ const textOf = (plan: TaskPlan): string => {
       return `make ${plan.id}`;
     case "blocked":
       return `${plan.id} blocked: ${plan.why?.reason}`;
+    case "restored":
+      return plan.kind;
+    case "delete":
+      return `delete ${plan.jobs.map(({ metadata }) => metadata.name).join()}`;
     default:
       return `${plan.kind} ${plan.job.metadata.name} ${Object.values(plan.change).join()}`;
   }
@@ -128,6 +139,11 @@ const textOf = (plan: TaskPlan): string => {
 const works: Partial<Task> = { state: "Running", generation: 5n as Token, attempts: [holding] };
 const cancelled: Partial<Task> = { ...works, state: "Failed" };
 const waits: Partial<Task> = { attempts: [planned] };
+const podMissing = {
+  ...waits,
+  reason: "PodMissing",
+  refusal: "the Job import-1 has no pod: kubectl describe job import-1 -n shop says why",
+};
 const done = [pod({ phase: "Succeeded", exit: 0 })];
 const failed = [pod({ phase: "Failed", exit: 1 })];
 const running = [pod({ running: true })];
@@ -286,14 +302,10 @@ describe("an attempt that waits for the resource", () => {
   test.each<[string, Given, string]>([
     ["its Job was made a moment ago", { jobs }, "wait 30000"],
     ["its Job still has no pod", { jobs, since: { job: 30_000 } }, "import-1 blocked: PodMissing"],
-    [
-      "its Job has no pod, which is on record",
-      { jobs, since: { job: 60_000 }, task: { ...waits, reason: "PodMissing" } },
-      "wait",
-    ],
+    ["its Job has no pod, which is on record", { jobs, since: { job: 60_000 }, task: podMissing }, "wait"],
     [
       "its Job has a pod after all",
-      { jobs, pods: [pod({})], task: { ...waits, reason: "PodMissing" } },
+      { jobs, pods: [pod({})], task: podMissing },
       "import-1 blocked: undefined",
     ],
     [

@@ -1,34 +1,62 @@
 /**
- * What has to be done for a task, and for the Jobs that make its attempts.
+ * Chooses the next step for a task and its Jobs.
  *
- * | attempts and Jobs | and | plan |
+ * | situation | condition | plan |
  * | --- | --- | --- |
- * | an attempt is open | it has ended (see end.ts), or is not wanted any more | end |
- * | an attempt holds the resource | its app was seen to run | working |
- * | | it is over its time, or was cancelled | stop its Job, then end; where there is none, it loses the resource |
- * | a Job still runs | its attempt was ended while it waited for the resource | stop |
- * | an attempt is planned | its Job is not there | attempt: the same |
- * | | its Job has no pod for 30 s; or has one after all | blocked: the status says so |
- * | no attempt is open | Pending, not suspended, the back-off is over | attempt: the next |
- * | a Job has finished, and its template limits how long it stays | nobody has to look at it | expire |
- * | else | | wait |
+ * | the object was restored | it has no status | restored |
+ * | an attempt is open | it has an outcome (see end.ts), or is no longer wanted | end |
+ * | | its pod or resource is missing, or its pod cannot run | blocked |
+ * | | its application has been unable to start for `yield-after` | end |
+ * | an attempt holds the resource | its application is running | working |
+ * | | it is past a deadline, or was cancelled | stop its Job, then end; without a Job, force-release |
+ * | a Job is still running | its attempt was withdrawn, or ended with a pod that cannot run | stop |
+ * | an attempt is planned | its Job does not exist | attempt: the same |
+ * | no attempt is open | Pending, not suspended, the backoff has passed | attempt: the next |
+ * | a Job has finished, and its template has a TTL | the task does not need reconciliation | expire |
+ * | a Job's attempt is no longer listed in the status | | delete |
+ * | otherwise | | wait |
  *
- * Each but `wait` is followed by another look. A Job that goes on without the pod of its last attempt, as one that Kueue
- * suspended and lets run again, is the attempt to come.
+ * The task is read again after every step. A Job that continues without the pod of its last attempt, such as one that
+ * Kueue suspended and resumed, provides the next attempt.
  */
 import { jobNameLabel } from "../../api/names.ts";
 import type { FencedTask } from "../../api/fenced-task.ts";
+import { defaultYieldSeconds, podAnnotations, readYieldSeconds } from "../../api/injection.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
-import { type Block, hasEnded, isWorking, type Task, type TaskAttempt } from "../../core/task.ts";
+import { assignRoles } from "../../core/pod-roles.ts";
+import { classifyPod, describePod } from "../../core/pod.ts";
+import { computeBackoffMs, withdrawalReasons } from "../../core/task-retry.ts";
+import {
+  attemptsKept,
+  type Block,
+  hasEnded,
+  isWorking,
+  type Task,
+  type TaskAttempt,
+} from "../../core/task.ts";
 import type { Token } from "../../core/token.ts";
-import { endOf, isIdle, jobState, type SeenEnd, type SeenRight, unseenMs, workOf } from "./end.ts";
+import { needsRestore } from "../../task-store/backup.ts";
+import {
+  endOf,
+  isIdle,
+  jobState,
+  type SeenEnd,
+  type SeenRight,
+  type SeenWork,
+  unseenMs,
+  workOf,
+} from "./end.ts";
 import { isOwned, templateOf } from "./job.ts";
+import type { PodHistory } from "./pod-history.ts";
 
 export interface TaskView {
   object: FencedTask;
   task: Task;
   jobs: readonly JobObject[];
   pods: readonly AttemptPod[];
+  history: PodHistory;
+  /** Every FencedResource has a Lease. */
+  hasLease: boolean;
   /** What the Lease says of the attempt that counts. */
   right: SeenRight;
   /** For how long, in milliseconds, by this process's own clock. */
@@ -42,6 +70,8 @@ export interface TaskView {
     job: number;
     /** … the last attempt has been over. */
     end: number;
+    /** … the pod of the open attempt has been in its current state. */
+    pod: number;
   };
   /** Milliseconds until the Lease has run out, unless it is renewed. */
   leaseMs: number;
@@ -56,12 +86,11 @@ export type TaskPlan =
   | { kind: "working"; token: Token }
   | { kind: "stop" | "expire"; job: JobObject; change: { [field: string]: number } }
   | { kind: "attempt"; id: string }
-  | { kind: "blocked"; id: string; why: Block | undefined };
+  | { kind: "delete"; jobs: readonly JobObject[] }
+  | { kind: "restored" }
+  | { kind: "blocked"; id: string; token: Token | undefined; why: Block | undefined };
 
 const wait = (ms = Infinity): TaskPlan => ({ kind: "wait", ms });
-
-/** Why an attempt that waited for the resource was ended, although its Job may go on: it is stopped. */
-const unwanted: readonly string[] = ["NotNeeded", "Suspended"];
 
 /** A Job that is to end at once gets this deadline: it stays as a record, unlike one that is deleted. */
 const overNow = 1;
@@ -87,55 +116,137 @@ const deadlineOf = ({ object, since }: TaskView): { leftMs: number; late: string
     : { leftMs: progress, late: "ProgressDeadlineExceeded" };
 };
 
-const podOf = ({ id, held }: TaskAttempt, pods: readonly AttemptPod[]): AttemptPod | undefined =>
+export const podOf = ({ id, held }: TaskAttempt, pods: readonly AttemptPod[]): AttemptPod | undefined =>
   pods.findLast(({ metadata }) =>
     held === undefined
       ? metadata.labels?.[jobNameLabel] === id
       : held.owner.startsWith(`pod:${metadata.uid}/`),
   );
 
-/** A Job that may run has its pod sooner. */
-const podMs = 30_000;
+/** A missing or unschedulable pod, or a missing resource, is reported after this time. */
+const reportAfterMs = 30_000;
+/** How long a mesh proxy has to exit by itself after the application. */
+const proxyGraceMs = 5_000;
 
-const planPod = ({ object, task, since }: TaskView, id: string, isMissing: boolean): TaskPlan => {
-  const reason = "PodMissing";
-  if (isMissing === (task.reason === reason)) return wait();
-  if (!isMissing) return { kind: "blocked", id, why: undefined };
-  const look = `kubectl describe job ${id} -n ${object.metadata.namespace}`;
-  return since.job < podMs
-    ? wait(podMs - since.job)
-    : { kind: "blocked", id, why: { reason, message: `the Job ${id} has no pod: ${look} says why` } };
+/** An attempt whose application cannot start is replaced after this time, using the current template. */
+const readMaxStuckMs = ({ metadata }: AttemptPod): number =>
+  1000 * (readYieldSeconds(metadata.annotations?.[podAnnotations.yieldAfter] ?? "") ?? defaultYieldSeconds);
+
+const podNotRunning = "PodNotRunning";
+const obstacleReasons: readonly string[] = ["PodMissing", podNotRunning, "ResourceMissing"];
+
+/** The kubelet's reason why the application cannot start, such as `ImagePullBackOff`. */
+const findStartFailure = (pod: AttemptPod | undefined): string | undefined => {
+  const lifecycle = pod && classifyPod(pod);
+  return lifecycle?.state === "Stuck" && !lifecycle.started ? lifecycle.cause?.reason : undefined;
 };
 
-const planOpen = (view: TaskView, attempt: TaskAttempt): TaskPlan => {
-  const { object, task, jobs, pods, right, since } = view;
-  const end = (end: SeenEnd | undefined): TaskPlan =>
-    end === undefined ? wait() : { kind: "end", attempt, end };
-  const moved = (reason: string) => end({ outcome: "Moved", reason });
-  const job = jobs.find(({ metadata }) => metadata.name === attempt.id);
-  const work = workOf(podOf(attempt, pods), job);
-  if (attempt.held === undefined) {
-    if (hasEnded(task)) return moved("NotNeeded");
-    if (object.spec.suspend) return moved("Suspended");
-    if (work.kind === "failed") return end({ outcome: "Failed", reason: work.reason });
-    if (work.kind === "moved") return moved(work.reason);
-    if (work.kind === "done") return moved("NotStarted");
-    return planPod(view, attempt.id, work.kind === "gone" && work.goesOn && job?.spec.suspend !== true);
+interface OpenAttempt {
+  attempt: TaskAttempt;
+  job: JobObject | undefined;
+  pod: AttemptPod | undefined;
+  work: SeenWork;
+}
+
+const findObstacle = (
+  { object, hasLease, since }: TaskView,
+  { attempt, job, pod, work }: OpenAttempt,
+): (Block & { dueMs: number }) | undefined => {
+  const { namespace } = object.metadata;
+  const inPod = (state: string) =>
+    `pod ${pod?.metadata.name} is ${state}: see kubectl describe pod ${pod?.metadata.name} -n ${namespace}`;
+  const lifecycle = pod && classifyPod(pod);
+  if (lifecycle?.state === "Stuck")
+    return { reason: podNotRunning, message: inPod(describePod(lifecycle)), dueMs: 0 };
+  if (attempt.held !== undefined || job === undefined) return undefined;
+  const dueMs = reportAfterMs - since.job;
+  if (!hasLease) {
+    const message = `FencedResource ${namespace}/${object.spec.resource} does not exist or has no Lease: create it, or check its status`;
+    return { reason: "ResourceMissing", message, dueMs };
   }
+  if (pod?.status?.conditions?.some(({ reason }) => reason === "Unschedulable") === true)
+    return { reason: podNotRunning, message: inPod("Unschedulable"), dueMs };
+  const message = `the Job ${attempt.id} has no pod: kubectl describe job ${attempt.id} -n ${namespace} says why`;
+  return work.kind === "gone" && job.spec.suspend !== true
+    ? { reason: "PodMissing", message, dueMs }
+    : undefined;
+};
+
+/** Keeps the status in line with whatever prevents the attempt from running. */
+const planReport = (view: TaskView, open: OpenAttempt): TaskPlan => {
+  const { task } = view;
+  const { id, held } = open.attempt;
+  // The reason describes the current attempt, not one that waits behind it.
+  if (held === undefined && isWorking(task)) return wait();
+  const why = findObstacle(view, open);
+  const report: TaskPlan = { kind: "blocked", id, token: held?.token, why };
+  if (why === undefined)
+    return task.refusal !== undefined && obstacleReasons.includes(task.reason) ? report : wait();
+  if (why.message !== task.refusal) return why.dueMs > 0 ? wait(why.dueMs) : report;
+  // This controller does not watch resources.
+  return wait(why.reason === "ResourceMissing" ? reportAfterMs : Infinity);
+};
+
+/** Ends a pod that would otherwise stay forever. */
+const planTimeout = ({ object, since }: TaskView, { attempt, job, pod }: OpenAttempt): TaskPlan => {
+  if (job === undefined || pod === undefined || !isRunning(job)) return wait();
+  const after = (ms: number, plan: TaskPlan) => (since.pod < ms ? wait(ms - since.pod) : plan);
+  const reason = findStartFailure(pod);
+  if (reason !== undefined && isOwned(job, object))
+    return after(readMaxStuckMs(pod), { kind: "end", attempt, end: { outcome: "Moved", reason } });
+  // A mesh proxy that is a regular container keeps the pod running after the application has exited.
+  const hasProxy = assignRoles(pod).some(({ role, list }) => role === "proxy" && list === "containers");
+  return hasProxy && classifyPod(pod).outcome !== undefined ? after(proxyGraceMs, stop(job)) : wait();
+};
+
+const planWaiting = ({ object, task }: TaskView, { attempt, work }: OpenAttempt): TaskPlan => {
+  const end = (outcome: SeenEnd["outcome"], reason: string): TaskPlan => ({
+    kind: "end",
+    attempt,
+    end: { outcome, reason },
+  });
+  if (hasEnded(task)) return end("Moved", "NotNeeded");
+  if (object.spec.suspend) return end("Moved", "Suspended");
+  if (work.kind === "failed") return end("Failed", work.reason);
+  if (work.kind === "moved") return end("Moved", work.reason);
+  return work.kind === "done" ? end("Moved", "NotStarted") : wait();
+};
+
+const planHolding = (view: TaskView, { attempt, job, pod, work }: OpenAttempt, token: Token): TaskPlan => {
+  const { object, task, right, since } = view;
   const isNamed = right === "held" || right === "expired";
-  /** It may go on: what it works with goes first. */
-  const halt = (why: SeenEnd): TaskPlan =>
+  /** The attempt may still be running: stop its Job or revoke its lease first. */
+  const halt = (end: SeenEnd): TaskPlan =>
     job !== undefined && isRunning(job)
       ? stop(job)
-      : { kind: "end", attempt, end: why, revokes: job === undefined && isNamed };
+      : { kind: "end", attempt, end, revokes: job === undefined && isNamed };
   if (!isWorking(task)) return halt({ outcome: "Moved", reason: "Cancelled" });
   const { leftMs, late } = deadlineOf(view);
-  const seen = endOf(work, right, { late: leftMs <= 0 ? late : undefined, rightMs: since.right });
-  if (seen !== undefined) return seen.outcome === "Failed" && seen.reason === late ? halt(seen) : end(seen);
-  if (task.state === "Leased" && work.kind === "working" && work.started)
-    return { kind: "working", token: attempt.held.token };
+  const policy = object.spec.onInterruptedExit;
+  const end = endOf(work, right, { late: leftMs <= 0 ? late : undefined, rightMs: since.right, policy });
+  if (end?.outcome === "Failed" && end.reason === late) return halt(end);
+  if (end !== undefined)
+    return { kind: "end", attempt, end: { ...end, reason: findStartFailure(pod) ?? end.reason } };
+  if (task.state === "Leased" && work.kind === "working" && work.started) return { kind: "working", token };
   const quiet = work.kind === "gone" || isIdle(work, right) ? Math.max(0, unseenMs - since.right) : Infinity;
-  return wait(Math.min(leftMs, right === "held" ? view.leaseMs : quiet));
+  return wait(Math.min(work.kind === "exited" ? Infinity : leftMs, right === "held" ? view.leaseMs : quiet));
+};
+
+const planOpen = (view: TaskView, attempt: TaskAttempt): TaskPlan[] => {
+  const { object, jobs, pods, history } = view;
+  const { id, held } = attempt;
+  const job = jobs.find(({ metadata }) => metadata.name === id);
+  const pod = podOf(attempt, held === undefined ? pods : [...history.deleted, ...pods]);
+  const work = workOf(pod, job, {
+    uninterrupted: history.uninterrupted,
+    policy: object.spec.onInterruptedExit,
+  });
+  const open = { attempt, job, pod, work };
+  return [
+    held === undefined ? planWaiting(view, open) : planHolding(view, open, held.token),
+    planTimeout(view, open),
+    planReport(view, open),
+  ];
 };
 
 /** The number that comes next; a Job from elsewhere may have had it. */
@@ -155,17 +266,45 @@ const planNext = ({ object, task, jobs, pods, since, pauseMs }: TaskView): TaskP
     const goesOn = own.some((job) => job.metadata.name === last?.id && isRunning(job));
     if (goesOn && last !== undefined && podOf(last, pods) === undefined) return wait();
     const first = task.attempts.length === 0 || task.reason === "Retried";
-    const backoffMs = first ? 0 : spec.backoffSeconds * 1000 - since.end;
+    const backoffMs = first ? 0 : computeBackoffMs(task, spec) - since.end;
     return backoffMs > 0 ? wait(backoffMs) : { kind: "attempt", id: nextId(object, task) };
   }
   if (own.some((job) => job.metadata.name === planned.id)) return wait();
   return pauseMs > 0 ? wait(pauseMs) : { kind: "attempt", id: planned.id };
 };
 
-const planJobs = ({ object, task, jobs }: TaskView): TaskPlan => {
-  const isUnwanted = ({ metadata }: JobObject): boolean => {
-    const last = task.attempts.findLast(({ id }) => id === metadata.name);
-    return last?.held === undefined && unwanted.includes(last?.end?.reason ?? "");
+/** Kubernetes counts a TTL from the end of the Job, so the time spent waiting for an operator is added to it. */
+const computeHeldSeconds = ({ attempts, decision }: Task, { metadata }: JobObject): number => {
+  const ended = attempts.findLast(({ id }) => id === metadata.name)?.end?.time;
+  return ended === undefined || decision === undefined
+    ? 0
+    : Math.max(0, Math.ceil(Number(decision.time - ended) / 1_000_000));
+};
+
+/** A suspended Job ignores its deadline, and would run when it is resumed. */
+const ignoresStop = (job: JobObject): boolean =>
+  job.spec.suspend === true && job.spec.activeDeadlineSeconds === overNow && jobState(job) === "unfinished";
+
+const planPruning = ({ object, task, jobs }: TaskView): TaskPlan => {
+  // Compared by number, because a Job that is newer than this status is not listed in it either.
+  const isOld = ({ metadata: { name } }: JobObject): boolean =>
+    Number(name.slice(object.metadata.name.length + 1)) <= task.attemptsStarted - attemptsKept &&
+    !task.attempts.some(({ id }) => id === name);
+  const obsolete = jobs.filter(
+    (job) =>
+      isOwned(job, object) &&
+      job.metadata.deletionTimestamp === undefined &&
+      (isOld(job) || ignoresStop(job)),
+  );
+  return obsolete.length === 0 ? wait() : { kind: "delete", jobs: obsolete };
+};
+
+const planJobs = ({ object, task, jobs, pods }: TaskView): TaskPlan => {
+  const isUnwanted = (job: JobObject): boolean => {
+    const last = task.attempts.findLast(({ id }) => id === job.metadata.name);
+    if (last?.end === undefined) return false;
+    if (last.held === undefined && withdrawalReasons.includes(last.end.reason)) return true;
+    return isOwned(job, object) && findStartFailure(podOf(last, pods)) !== undefined;
   };
   const running = jobs.find((job) => isRunning(job) && isUnwanted(job));
   if (running !== undefined) return stop(running);
@@ -180,7 +319,9 @@ const planJobs = ({ object, task, jobs }: TaskView): TaskPlan => {
       job.spec.ttlSecondsAfterFinished === undefined &&
       !isOpen(job),
   );
-  return over === undefined ? wait() : { kind: "expire", job: over, change: { ttlSecondsAfterFinished } };
+  if (over === undefined) return wait();
+  const seconds = Math.min(ttlSecondsAfterFinished + computeHeldSeconds(task, over), 2 ** 31 - 1);
+  return { kind: "expire", job: over, change: { ttlSecondsAfterFinished: seconds } };
 };
 
 /** The next thing to do. */
@@ -188,8 +329,14 @@ export const planTask = (view: TaskView): TaskPlan => {
   const { object, task } = view;
   // Its Jobs go with it.
   if (object.metadata.deletionTimestamp !== undefined) return wait();
+  if (needsRestore(object)) return { kind: "restored" };
   const open = task.attempts.filter(({ end }) => end === undefined);
-  const plans = [...open.map((attempt) => planOpen(view, attempt)), planJobs(view), planNext(view)];
+  const plans = [
+    ...open.flatMap((attempt) => planOpen(view, attempt)),
+    planJobs(view),
+    planNext(view),
+    planPruning(view),
+  ];
   return (
     plans.find(({ kind }) => kind !== "wait") ??
     wait(Math.min(...plans.map((plan) => (plan.kind === "wait" ? plan.ms : Infinity))))

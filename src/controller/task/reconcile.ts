@@ -2,36 +2,29 @@
  * One run for one task. What the watches show decides whether there is anything to do; what is done then is planned again
  * from what the API server has now, one step after the other.
  */
-import type { FencedTask } from "../../api/fenced-task.ts";
-import type { AttemptPod, JobObject } from "../../api/k8s.ts";
+import { type FencedTask, readLimits } from "../../api/fenced-task.ts";
+import type { JobObject } from "../../api/k8s.ts";
 import { taskLabel } from "../../api/names.ts";
 import { forced } from "../../core/lease.ts";
 import { messageOf } from "../../core/message.ts";
-import { type Observation, takeableAt } from "../../core/observation.ts";
-import type { Block, TaskAttempt, TaskMessage } from "../../core/task.ts";
-import { after, elapsed, type MonoTime, type WallTime } from "../../core/time.ts";
+import { type BoundaryActivity, collectEvidence } from "../../core/task-retry.ts";
+import type { AttemptEvidence, Block, TaskAttempt, TaskMessage } from "../../core/task.ts";
+import { after } from "../../core/time.ts";
 import { attemptPodKind, fencedTaskKind, jobKind } from "../../kube/kinds.ts";
-import { type FencedLease, heldSeconds, keyOf, type Leases, type ResourceName } from "../../kube/leases.ts";
+import { type FencedLease, keyOf, type Leases, type ResourceName } from "../../kube/leases.ts";
 import type { Reconciled } from "../../kube/work-queue.ts";
 import type { KubeClient } from "../../kube/types.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/logger.ts";
-import { parseMicroTime } from "../../runtime/microtime.ts";
 import { readTask } from "../../task-store/record.ts";
 import type { TaskAnswer, Tasks } from "../../task-store/tasks.ts";
-import type { OpenEffects } from "../../boundary/port.ts";
-import { rightOf } from "./end.ts";
+import { annotateTask } from "./backup.ts";
 import { attemptJob, isOwned } from "./job.ts";
 import { planTask, type TaskPlan, type TaskView } from "./plan.ts";
-
-/** A Lease, and since when its record has stood unchanged. */
-interface ObservedLease {
-  lease: FencedLease;
-  observation: Observation;
-}
+import { type ObservedLease, pausedJob, type SeenTask, type TaskMemory, viewOf } from "./view.ts";
 
 export interface TaskDeps {
-  client: Pick<KubeClient, "get" | "list" | "create" | "patch">;
+  client: Pick<KubeClient, "get" | "list" | "create" | "patch" | "remove">;
   tasks: Tasks;
   leases: Pick<Leases, "get" | "write">;
   /** What the watch shows of the Leases, and what was read since. */
@@ -41,7 +34,7 @@ export interface TaskDeps {
   };
   resources: {
     /** Throws where the boundary does not answer. */
-    openEffects(resource: ResourceName): Promise<OpenEffects>;
+    activity(resource: ResourceName): Promise<BoundaryActivity>;
     /** How long ago a checkpoint was committed together with data, in milliseconds. */
     checkpointMs(resource: ResourceName): Promise<number | undefined>;
   };
@@ -49,26 +42,8 @@ export interface TaskDeps {
   log: Logger;
 }
 
-/** A task with all that belongs to it, as it was seen. */
-export interface SeenTask {
-  object: FencedTask;
-  jobs: readonly JobObject[];
-  pods: readonly AttemptPod[];
-  lease: ObservedLease | undefined;
-}
-
-/** Kept of each task between two runs, in this process alone. */
-export interface TaskMemory {
-  /** What stands as it stands, and since when. */
-  stood: Map<string, { as: string; since: MonoTime }>;
-  /** The Job that cannot be made before this moment, and for which version of the task. */
-  paused: { job: string; until: MonoTime } | undefined;
-}
-
-export const makeTaskMemory = (): TaskMemory => ({ stood: new Map(), paused: undefined });
-
-/** A Job that was refused, or that somebody deleted, is made again after this time. */
-const pauseMs = { refused: 30_000, made: 5_000 };
+/** Delay before a rejected or deleted Job is created again. It doubles each time, up to `max`. */
+const pauseMs = { refused: 10_000, made: 5_000, max: 300_000 };
 
 /** More than a task ever needs in one run: it stops what would go round in circles. */
 const mostSteps = 10;
@@ -77,62 +52,6 @@ export const resourceOf = ({ metadata, spec }: FencedTask): ResourceName => ({
   namespace: metadata.namespace,
   name: spec.resource,
 });
-
-const pausedJob = ({ metadata }: FencedTask, id: string): string => `${id}/${metadata.generation}`;
-
-const msBetween = (start: WallTime | undefined, end: WallTime | undefined): number =>
-  start === undefined || end === undefined ? 0 : Number(end - start) / 1000;
-
-const viewOf = ({ object, jobs, pods, lease }: SeenTask, memory: TaskMemory, clock: Clock): TaskView => {
-  const now = clock.mono();
-  /** `recordedMs`: for how long by what others wrote. Only a process that sees the task for the first time asks it. */
-  const standsMs = (what: string, as: string, recordedMs = 0): number => {
-    const known = memory.stood.get(what);
-    if (known?.as === as) return elapsed(known.since, now);
-    const passedMs = known === undefined ? Math.max(0, recordedMs) : 0;
-    memory.stood.set(what, { as, since: after(now, -passedMs) });
-    return passedMs;
-  };
-  const task = readTask(object.status);
-  const held = task.attempts.findLast(({ end, held }) => end === undefined && held !== undefined)?.held;
-  // No longer than its Lease bears out, whatever this clock says.
-  const heldMs = lease === undefined ? 0 : heldSeconds(lease.lease, clock.wall()) * 1000;
-  // Counted from the end of the lease as it was at the last checkpoint: later than that by one term, never earlier.
-  const acquired = parseMicroTime(lease?.lease.object.spec.acquireTime ?? "");
-  const spokeMs = heldMs - msBetween(acquired, task.leaseEnds);
-  const leaseMs =
-    lease === undefined
-      ? Infinity
-      : elapsed(
-          now,
-          takeableAt(lease.observation, lease.lease.view, true, {
-            durationSeconds: Infinity,
-            lockDelaySeconds: 0,
-            fenced: true,
-          }),
-        );
-  const right = held === undefined ? "forgotten" : rightOf(lease?.lease.view, held, leaseMs <= 0);
-  const ended = task.attempts.findLast(({ end }) => end !== undefined);
-  const { paused } = memory;
-  const planned = task.attempts.find(({ end }) => end === undefined)?.id ?? "";
-  const job = jobs.find(({ metadata }) => metadata.name === planned);
-  return {
-    object,
-    task,
-    jobs,
-    pods,
-    right,
-    since: {
-      right: standsMs("right", `${held?.token} ${right}`),
-      held: standsMs("held", `${held?.token}`, heldMs),
-      checkpoint: standsMs("checkpoint", `${held?.token} ${task.checkpoint?.sequence}`, spokeMs),
-      job: standsMs("job", `${job?.metadata.uid} ${job?.spec.suspend} ${pods.length}`),
-      end: standsMs("end", `${ended?.id} ${ended?.held?.token}`, msBetween(ended?.end?.time, clock.wall())),
-    },
-    leaseMs,
-    pauseMs: paused?.job === pausedJob(object, planned) ? elapsed(now, paused.until) : 0,
-  };
-};
 
 /** In this order: an attempt that is on record has had a pod, a pod that is gone was counted by its Job. */
 const look = async (
@@ -179,7 +98,9 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
   // Whoever began it meanwhile has a Job.
   if (task.attempts.find((attempt) => attempt.id === id)?.held !== undefined) return;
   const pause = (ms: number) => {
-    memory.paused = { job: pausedJob(object, id), until: after(clock.mono(), ms) };
+    const job = pausedJob(object, id);
+    const delayMs = memory.paused?.job === job ? Math.min(2 * memory.paused.delayMs, pauseMs.max) : ms;
+    memory.paused = { job, until: after(clock.mono(), delayMs), delayMs };
   };
   const made = await client.create(jobKind, attemptJob(object, id), signal);
   switch (made.outcome) {
@@ -194,7 +115,7 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
       await send(input, {
         kind: "ended",
         id,
-        maxAttempts: object.spec.maxAttempts,
+        ...readLimits(object.spec),
         outcome: "Moved",
         reason: "JobNameTaken",
         openEffects: 0,
@@ -235,21 +156,28 @@ const revoke = async ({ deps, object, lease, signal }: TaskStepInput, why: strin
   return written.outcome === "ok";
 };
 
-/** Effects of which nobody knows what became. While that cannot be told, the status says why the attempt has no end. */
-const openEffectsOf = async (input: TaskStepInput, { id, held }: TaskAttempt): Promise<number> => {
+/** Throws, and records the cause in the status, while the outcome of the task's side effects cannot be determined. */
+const readEvidence = async (input: TaskStepInput, { id, held }: TaskAttempt): Promise<AttemptEvidence> => {
   const { deps, object } = input;
-  if (held === undefined) return 0;
+  if (held === undefined) return { openEffects: 0 };
   const wait = async (why: Block): Promise<never> => {
     await send(input, { kind: "blocked", id, token: held.token, why });
     throw new Error(why.message);
   };
   const resource = resourceOf(object);
-  const { sent, unknown } = await deps.resources
-    .openEffects(resource)
+  const activity = await deps.resources
+    .activity(resource)
     .catch((error: unknown) => wait({ reason: "BoundaryUnreachable", message: messageOf(error) }));
-  if (sent === 0) return unknown;
+  const { inFlight, evidence } = collectEvidence(readTask(object.status), activity);
+  if (!inFlight) return evidence;
   const message = `${id} has ended, and an effect of ${keyOf(resource)} is still on its way`;
   return wait({ reason: "EffectOnItsWay", message });
+};
+
+const deleteJob = async ({ deps, signal }: TaskStepInput, { metadata }: JobObject): Promise<void> => {
+  const result = await deps.client.remove(jobKind, metadata, { uid: metadata.uid }, signal);
+  if (result.outcome === "ok" || result.outcome === "gone" || result.outcome === "conflict") return;
+  throw new Error(`failed to delete Job ${metadata.namespace}/${metadata.name}: ${result.message}`);
 };
 
 const apply = async (input: TaskStepInput, plan: Exclude<TaskPlan, { kind: "wait" }>): Promise<void> => {
@@ -260,6 +188,10 @@ const apply = async (input: TaskStepInput, plan: Exclude<TaskPlan, { kind: "wait
     case "working":
       await send(input, { kind: "working", token: plan.token });
       return;
+    case "delete":
+      for (const job of plan.jobs) await deleteJob(input, job);
+      return;
+    case "restored":
     case "blocked":
       await send(input, plan);
       return;
@@ -270,8 +202,8 @@ const apply = async (input: TaskStepInput, plan: Exclude<TaskPlan, { kind: "wait
         kind: "ended",
         id: attempt.id,
         token: attempt.held?.token,
-        maxAttempts: object.spec.maxAttempts,
-        openEffects: await openEffectsOf(input, attempt),
+        ...readLimits(object.spec),
+        ...(await readEvidence(input, attempt)),
         ...end,
       });
       return;
@@ -311,6 +243,7 @@ export const reconcileTask = async (
 ): Promise<Reconciled> => {
   const plan = async (of: SeenTask) => planTask(await withCheckpoint(viewOf(of, memory, deps.clock), deps));
   let next = await plan(seen);
+  let latest = seen.object;
   for (let steps = 0; next.kind !== "wait"; steps += 1) {
     const { metadata } = seen.object;
     if (steps === mostSteps) throw new Error(`${keyOf(metadata)} is not settled after ${steps} steps`);
@@ -318,7 +251,9 @@ export const reconcileTask = async (
     if (now === undefined) return {};
     next = await plan(now);
     const { object, lease } = now;
+    latest = object;
     if (next.kind !== "wait") await apply({ deps, object, lease: lease?.lease, memory, signal }, next);
   }
-  return { requeueAfterMs: Number.isFinite(next.ms) ? Math.max(1, next.ms) : undefined };
+  const waitMs = Math.min(next.ms, await annotateTask(deps, latest, memory, signal));
+  return { requeueAfterMs: Number.isFinite(waitMs) ? Math.max(1, waitMs) : undefined };
 };

@@ -1,4 +1,6 @@
 import { z } from "zod";
+import { tokenCodec } from "../../api/text.ts";
+import type { BoundaryActivity } from "../../core/task-retry.ts";
 import type { Token } from "../../core/token.ts";
 import { sql, type Statement } from "../sql.ts";
 
@@ -14,6 +16,23 @@ export const openEffects = (resource: string): Statement<z.infer<typeof row>> =>
       (count(*) filter (where state = 'unknown' or (state = 'sent' and changed_ms > lease_ms)))::integer as unknown
     from fenceline.effects(${resource}, true, 2147483647)`,
   row,
+});
+
+/** An effect without a recorded `resendForMs`, such as one from an older client, does not count as resendable. */
+export const taskActivity = (resource: string): Statement<BoundaryActivity> => ({
+  text: sql`select
+      (select coalesce(jsonb_agg(jsonb_build_object(
+          'tokens', jsonb_path_query_array(record, '$.sends[*].token'),
+          'inFlight', state = 'sent' and changed_ms <= lease_ms,
+          'resendable', coalesce(first_sent_ms < (record #>> '{sends,-1,resendForMs}')::numeric, false))), '[]')
+        from fenceline.effects(${resource}, true, 2147483647) where state <> 'intended') as effects,
+      (select coalesce(jsonb_agg(distinct token::text), '[]') from fenceline.checkpoints(${resource})) as "checkpointTokens"`,
+  row: z.object({
+    effects: z.array(
+      z.object({ tokens: z.array(tokenCodec), inFlight: z.boolean(), resendable: z.boolean() }),
+    ),
+    checkpointTokens: z.array(tokenCodec),
+  }),
 });
 
 /** How many of the last 10,000 effects of a resource were done, and were sent last under one of these tokens. */

@@ -30,6 +30,8 @@ afterAll(async () => {
   await lab[Symbol.asyncDispose]();
 });
 beforeEach(async () => {
+  // Their controllers would otherwise add to the writes that a later test counts.
+  await lab.kubectl(["delete", "ft", "--all", "-A"]);
   namespace = await lab.namespace("shop");
 });
 collectOnFailure(() => lab);
@@ -124,12 +126,14 @@ test("a Job that the API server refuses is told in its words, in status and even
   await expect.poll(names, eventually).toEqual(["import-1"]);
 });
 
-test("twenty tasks: two writes for each", async () => {
+test("twenty tasks: three writes for each", async () => {
   const count = 20;
   const [account] = accounts;
   account?.proxy.reset();
   await using _ = lead(...accounts.slice(0, 1));
   await lab.apply(...Array.from({ length: count }, (_, index) => taskOf(`import${index}`)));
   await expect.poll(async () => (await names()).length, eventually).toBe(count);
-  expect(account?.proxy.writes()).toEqual({ "update fencedtasks/status": count, "create jobs": count });
+  await expect
+    .poll(() => account?.proxy.writes(), eventually)
+    .toEqual({ "patch fencedtasks": count, "update fencedtasks/status": count, "create jobs": count });
 });

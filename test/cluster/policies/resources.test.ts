@@ -107,10 +107,15 @@ describe("a large jump of the floor needs the verb force", () => {
     await patch(floor(jump + 7n), bob);
   });
 
-  test("up to the end of the range", async () => {
+  test("and a confirmation above half of the range", async () => {
     const last = 2n ** 63n - 1n;
     expect(await refusal(create(floor(last), bob))).toContain(tooHigh(last));
-    await create(floor(last), await bound(cluster, ns, "admin"));
+    const admin = await bound(cluster, ns, "admin");
+    const confirmation = `fenceline.dev/confirm-floor=${last}`;
+    expect(await refusal(create(floor(last), admin))).toContain(confirmation);
+    await create(floor(2n ** 62n), admin);
+    await cluster.kubectl(["annotate", "fr", name, "-n", ns, confirmation]);
+    await patch(floor(last), admin);
   });
 });
 

@@ -80,20 +80,20 @@ const done = "import-2 Succeeded Completed";
 test("the guide has a row for each of them", ({ expect }) => expect(guide.size).toBe(7));
 
 describe.concurrent("one attempt at a time counts, and each step is done once", () => {
-  test("the worker dies before its result is stored", async ({ expect, task: { name } }) => {
+  test("the worker is killed", async ({ expect, task: { name } }) => {
     const shop = await begun();
     await (await shop.handle("import-1")).kill("worker");
     expect(await end(expect, shop, name)).toEqual(["import-1 Failed ExitCode", done]);
   });
 
-  test("it is cut off from the coordinator, and goes on", async ({ expect, task: { name } }) => {
+  test("the worker cannot reach the coordinator and keeps running", async ({ expect, task: { name } }) => {
     // Its work takes longer than its lease.
     const shop = await begun({ env: { PAUSE_MS: "700" } });
     await using _ = await cutFromCoordinator(lab, await shop.handle("import-1"));
     expect(await end(expect, shop, name)).toEqual([expect.stringMatching(/^import-1 Moved Lease/), done]);
   });
 
-  test("it is cut off from its data alone, for a while", async ({ expect, task: { name } }) => {
+  test("the worker briefly cannot reach the database", async ({ expect, task: { name } }) => {
     const shop = await begun();
     await using cut = await (await shop.handle("import-1")).cut({ to: [boxAddress] });
     await shop.renews(2);
@@ -101,7 +101,7 @@ describe.concurrent("one attempt at a time counts, and each step is done once", 
     expect(await end(expect, shop, name)).toEqual(["import-1 Succeeded Completed"]);
   });
 
-  test("it renews late, when the next one has begun", async ({ expect, task: { name } }) => {
+  test("the worker renews after a takeover", async ({ expect, task: { name } }) => {
     const shop = await begun(report);
     await using frozen = await (await shop.handle("import-1")).freeze();
     await shop.writes("import-2");
@@ -116,7 +116,7 @@ describe.concurrent("one attempt at a time counts, and each step is done once", 
     expect(await end(expect, shop, name)).toEqual(["import-1 Moved LeaseExpired", done]);
   });
 
-  test("two begin in the same moment", async ({ expect, task: { name } }) => {
+  test("two workers start at once", async ({ expect, task: { name } }) => {
     const shop = await openShop(lease);
     const env = bankOf(shop);
     await Promise.all([
@@ -127,7 +127,7 @@ describe.concurrent("one attempt at a time counts, and each step is done once", 
     expect(await shop.turns()).toHaveLength(1);
   });
 
-  test("its success is told when the next one has begun", async ({ expect, task: { name } }) => {
+  test("the worker reports success after a takeover", async ({ expect, task: { name } }) => {
     const shop = await begun(report);
     const first = await shop.handle("import-1");
     await using frozen = await first.freeze();
@@ -138,7 +138,7 @@ describe.concurrent("one attempt at a time counts, and each step is done once", 
     expect(await end(expect, shop, name)).toEqual(["import-1 Moved LeaseExpired", done]);
   });
 
-  test("the server restarts while the task changes hands", async ({ expect, task: { name } }) => {
+  test("the controller restarts during a takeover", async ({ expect, task: { name } }) => {
     const shop = await begun();
     await using _ = await (await shop.handle("import-1")).freeze();
     const leader = await lab.kubectl([

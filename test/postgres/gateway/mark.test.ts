@@ -83,3 +83,40 @@ test("an effect that the next owner finds done counts once, and one that was dec
   expect(await boundary.adoptedEffects?.([t(7), t(8), t(9)])).toBe(2);
   expect(await boundary.adoptedEffects?.([])).toBe(0);
 });
+
+test("reports the tokens of unresolved effects and checkpoints, and which effects can be resent", async () => {
+  const boundary = await boundaryOf("activity");
+  await boundary.install?.();
+  const worker = await db.as("worker");
+  const resource = "shop/activity";
+  for (const [token, honouredForMs] of [
+    [1, 0],
+    [2, 60_000],
+    [3, 86_400_000],
+  ] as const) {
+    await boundary.advance(t(token), `pod:${token}/1`);
+    const sending = runEffect(
+      worker,
+      { resource, token: t(token) },
+      { name: "charge", id: String(token) },
+      () => Promise.reject(new Error("status 503")),
+      { honouredForMs },
+    );
+    await expect(sending).rejects.toMatchObject({ code: "effect_unknown" });
+  }
+  await worker.query(
+    "select fenceline.enter('shop/activity', 3); select fenceline.save_checkpoint('shop/activity', '1', 'import')",
+  );
+  await db.admin.query(
+    "update fenceline.effect set first_sent = first_sent - interval '1 hour' where resource = $1",
+    [resource],
+  );
+  expect(await boundary.taskActivity?.()).toEqual({
+    effects: [
+      { tokens: [3n], inFlight: false, resendable: true },
+      { tokens: [2n], inFlight: false, resendable: false },
+      { tokens: [1n], inFlight: false, resendable: false },
+    ],
+    checkpointTokens: [3n],
+  });
+});

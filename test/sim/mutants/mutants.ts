@@ -675,7 +675,56 @@ export const mutants: readonly Mutant[] = [
   task(
     "last_try",
     "after as many failures as are allowed there is no further attempt",
-    edit(tasks, "return failures >= maxAttempts", "return failures > maxAttempts"),
+    edit("src/core/task-retry.ts", "failures >= maxAttempts", "failures > maxAttempts"),
+  ),
+  task(
+    "drain_keeps_lease",
+    "the lease is kept while the pod's sidecars shut down",
+    edit("src/core/pod.ts", '? "Draining" : "Finished"', '? "Finished" : "Finished"'),
+  ),
+  task(
+    "drain_has_no_deadline",
+    "deadlines stop applying when the application exits",
+    edit(
+      "src/controller/task/end.ts",
+      'return outcome === undefined ? { kind: "working"',
+      'return true ? { kind: "working"',
+    ),
+  ),
+  task(
+    "backoff_doubles",
+    "the retry delay doubles for every kind of retry",
+    edit("src/core/task-retry.ts", "Math.max(failures, attemptsWithoutProgress, 1)", "Math.max(failures, 1)"),
+  ),
+  task(
+    "progress_limit",
+    "attempts without progress reach a limit",
+    edit("src/core/task-retry.ts", ">= maxAttemptsWithoutProgress", ">= Infinity"),
+  ),
+  task(
+    "stuck_pod_replaced",
+    "an attempt whose application cannot start is replaced",
+    edit("src/controller/task/plan.ts", "    planTimeout(view, open),", ""),
+  ),
+  task(
+    "jobs_pruned",
+    "the Jobs of old attempts are deleted",
+    edit("src/controller/task/plan.ts", "isOld(job) || ", ""),
+  ),
+  task(
+    "own_effects",
+    "an unknown effect blocks only the task that sent it",
+    edit("src/core/task-retry.ts", "ownTokens.includes(token)", "true"),
+  ),
+  task(
+    "safe_resend",
+    "an unknown effect that can safely be resent does not block its task",
+    edit("src/core/task-retry.ts", "({ resendable }) => resendable", "() => false"),
+  ),
+  task(
+    "unsafe_resend",
+    "an unknown effect that cannot safely be resent blocks its task",
+    edit("src/core/task-retry.ts", "({ resendable }) => resendable", "() => true"),
   ),
   task(
     "stale_exit",
@@ -685,10 +734,6 @@ export const mutants: readonly Mutant[] = [
       'if (right === "lost")',
       'if (right === "lost" && work.kind !== "done")',
     ),
-    edit(
-      "src/controller/task/end.ts",
-      "code === lostExitCode",
-      "code === lostExitCode && name === gateContainer",
-    ),
+    edit("src/controller/task/end.ts", "if (hasLostLease(pod))", "if (false)"),
   ),
 ];

@@ -83,7 +83,7 @@ ${table("effect", kills)}
 
 ## Tasks
 
-Rules of [tasks](../guides/tasks.md), left out in a simulation of their own, which judges every write of a task by what its attempts really did: \`invented\` is an end on record that did not happen so, \`late\` the word of an old attempt that changed more than its own record, \`adopted\` an outcome of an attempt that does not count, \`again\` a task that had ended and went on by itself, \`tries\` a failure too many, \`two\` attempts that count at a time, \`skipped\` a step that nobody did, \`stuck\` a task that never ends.
+Rules of [tasks](../guides/tasks.md), left out in a simulation of their own, which judges every write of a task by what its attempts really did: \`invented\` is an end on record that did not happen so, \`late\` the word of an old attempt that changed more than its own record, \`adopted\` an outcome of an attempt that does not count, \`again\` a task that had ended and went on by itself, \`tries\` a failure too many, \`two\` attempts that count at a time, \`skipped\` a step that nobody did, \`stuck\` a task that never ends. After faults stop, \`rerun\` is successful work that ran again, \`backoff\` a retry that started too early, \`endless\` a task that did not reach its limit, \`unpruned\` too many Jobs, \`blocked\` a task that an effect stopped needlessly, and \`unsafe\` one that it should have stopped.
 
 | rule | what it says | seed | breaks | in words |
 | --- | --- | --- | --- | --- |

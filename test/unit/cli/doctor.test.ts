@@ -180,6 +180,18 @@ it("a task accepts a warning as a resource does, each its own", async () => {
   );
 });
 
+it("doctor and tasks show name the missing resource of a task", async () => {
+  await put({
+    apiVersion: "fenceline.dev/v1alpha1",
+    kind: "FencedTask",
+    metadata: { name: "import", namespace: "shop" },
+    spec: { resource: "typo" },
+  });
+  const missing = "FencedResource shop/typo does not exist";
+  expect((await doctor()).stdout).toContain(`task shop/import: ${missing}`);
+  expect((await cli(["tasks", "show", "shop/import", ...installation.flags()])).stdout).toContain(missing);
+});
+
 it("what may not be read is no ok, and no error", async () => {
   installation.api.fault(
     { when: ({ request }) => request.path.includes("/secrets/") },

@@ -21,7 +21,7 @@ export interface Manifest {
 }
 
 export const controller = "system:serviceaccount:fenceline-system:fenceline-controller";
-const verbs = ["get", "list", "watch", "create", "update", "patch"];
+const verbs = ["get", "list", "watch", "create", "update", "patch", "delete"];
 
 const pathOf = ({ apiVersion, kind, metadata }: Manifest): string => {
   const found = resources.find((known) => known.kind === kind);

@@ -94,7 +94,12 @@ beforeEach(async () => {
   await put({
     apiVersion: "fenceline.dev/v1alpha1",
     kind: "FencedTask",
-    metadata: { name: "import", namespace: "shop", ...planted },
+    metadata: {
+      name: "import",
+      namespace: "shop",
+      ...planted,
+      annotations: { ...planted.annotations, "fenceline.dev/backup-state": canary },
+    },
     spec: { resource: "orders", jobTemplate: { spec: { template: { spec: { containers: [container] } } } } },
     status: {
       state: "Running",

@@ -20,6 +20,11 @@ beforeAll(async () => {
 kind: FencedTask
 metadata: { name: suspended, namespace: shop }
 spec: { resource: suspended, suspend: true }
+---
+apiVersion: fenceline.dev/v1alpha1
+kind: FencedTask
+metadata: { name: graceful, namespace: shop }
+spec: { resource: graceful, onInterruptedExit: Retry }
 `,
   );
   dev = await startDev({ files: [file] });
@@ -131,6 +136,22 @@ describe("exec --task", { timeout }, () => {
       failures: 0,
       attempts: [{ outcome: "Moved" }],
     });
+  });
+
+  it("retries after an interrupted exit, and skips the task once it has succeeded", async () => {
+    const run = exec(
+      "shop/graceful",
+      "process.on('SIGTERM', () => process.exit(0)); console.log('ready'); setInterval(() => {}, 1000)",
+    );
+    await run.says("ready");
+    run.child.kill("SIGTERM");
+    expect(await run.ended).toBe(124);
+    expect(run.stderr()).toContain("Pending (InterruptedExit)");
+    for (const output of ["runs\n", ""]) {
+      const next = exec("shop/graceful", "console.log('runs')", "--skip-succeeded");
+      expect([await next.ended, next.stdout()]).toEqual([0, output]);
+    }
+    expect(await exec("shop/suspended", "", "--skip-succeeded").ended).toBe(124);
   });
 
   it("a command that is not there is a failure of the attempt", async () => {

@@ -1,4 +1,5 @@
 /** Many tasks with many attempts each: what the API server is asked to write, and how large the objects become. */
+import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
 import { jobNameLabel, taskLabel } from "../../../src/api/names.ts";
 import type { HolderId } from "../../../src/core/lease.ts";
@@ -20,6 +21,8 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each: few writes, and obj
   timeout: isLong ? 3_600_000 : 60_000,
 }, async () => {
   let writes = 0;
+  /** Bytes of a task after each write of its backup annotation. */
+  const annotatedSizes: number[] = [];
   /** Bytes of the largest task, by how many attempts it has had. */
   const sizes: number[] = [];
   const jobs: string[] = [];
@@ -35,6 +38,8 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each: few writes, and obj
     if (!resource.startsWith("fencedtasks.")) return;
     const { attemptsStarted } = fencedTaskKind.parse(now).status ?? {};
     if (attemptsStarted === undefined) return;
+    if (isDeepStrictEqual(before?.["status"], now["status"]))
+      return void annotatedSizes.push(JSON.stringify(now).length);
     writes += 1;
     sizes[attemptsStarted] = Math.max(sizes[attemptsStarted] ?? 0, JSON.stringify(now).length);
   };
@@ -106,6 +111,8 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each: few writes, and obj
   console.log(
     `${tasksMost} tasks, ${attempts} attempts: ${writes / attempts} writes of a task for each, the largest has ${sizes.at(-1)} bytes`,
   );
+  expect(annotatedSizes).toHaveLength(2 * tasksMost);
+  expect(Math.max(...annotatedSizes)).toBeLessThan(5_000);
   expect(writes).toBe(4 * attempts);
   expect(sizes.at(-1)).toBeLessThan((sizes[10] ?? 0) * 1.1);
   expect(sizes.at(-1)).toBeLessThan(5_000);

@@ -48,7 +48,15 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
         tasks: tasksFor({ transport, clock }, record),
         observed: cache,
         resources: {
-          openEffects: async () => ({ open: effects.sent + effects.unknown, ...effects }),
+          // All of them were sent by the first attempt.
+          activity: async () => ({
+            effects: Array.from({ length: effects.sent + effects.unknown }, (_, index) => ({
+              tokens: [1n as Token],
+              inFlight: index < effects.sent,
+              resendable: false,
+            })),
+            checkpointTokens: [],
+          }),
           checkpointMs: async () =>
             committed.at === undefined ? undefined : elapsed(committed.at, clock.mono()),
         },
@@ -79,7 +87,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
     const made = written(
       await admin.create(podKind, {
         metadata: { name: `${of}-pod`, namespace, labels: { [jobNameLabel]: of, [taskLabel]: ref.name } },
-        spec: { containers: [{ name: "app" }] },
+        spec: { restartPolicy: "Never", containers: [{ name: "app" }] },
         status: { phase: "Pending" },
       }),
     );
@@ -94,6 +102,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
       clock.timer(5000, () => void renew());
     };
     return {
+      report,
       /** Acquires, is taken as an attempt, and runs. */
       async begin() {
         const grant = await world.within(coordinator.acquire(who, { waitMs: 30_000 }), 30_000);

@@ -1,5 +1,6 @@
 /** The controller of tasks, with its watches, on an API server in memory. */
 import { describe, expect, test } from "vitest";
+import { noActivity } from "../../../src/core/task-retry.ts";
 import { wallTime } from "../../../src/core/time.ts";
 import { fencedTaskKind, jobKind } from "../../../src/kube/kinds.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
@@ -31,7 +32,7 @@ const evicted = {
 };
 
 describe("one task", () => {
-  test("one Job, one attempt, success: in four writes", async () => {
+  test("one Job, one attempt, success: in six writes", async () => {
     await using world = await begun();
     await world.reaches("Running");
     await world.first.exit(0);
@@ -43,10 +44,14 @@ describe("one task", () => {
       conditions: [{ type: "Complete", status: "True" }],
     });
     expect(await world.jobs()).toEqual(["import-1"]);
-    expect(world.writes("one")).toEqual({ "create jobs": 1, "update fencedtasks/status": 3 });
+    expect(world.writes("one")).toEqual({
+      "create jobs": 1,
+      "patch fencedtasks": 2,
+      "update fencedtasks/status": 3,
+    });
   });
 
-  test("three failures of the app, ten seconds apart, and it has failed", async () => {
+  test("three failures of the app, with a doubling backoff, and it has failed", async () => {
     await using world = await applied();
     const times: number[] = [];
     for (const name of ["import-1", "import-2", "import-3"]) {
@@ -62,7 +67,7 @@ describe("one task", () => {
       failures: 3,
       attemptsStarted: 3,
     });
-    expect(times[2]).toBeGreaterThanOrEqual((times[1] ?? 0) + 10_000);
+    expect(times[2]).toBeGreaterThanOrEqual((times[1] ?? 0) + 20_000);
   });
 
   test("evicted twenty times with three attempts allowed: not failed, and no larger than after ten", async () => {
@@ -116,14 +121,14 @@ describe("one task", () => {
 
   test("over its time while its boundary does not answer: stopped at once, and the status says why it has no end", async () => {
     let isSilent = true;
-    const openEffects = async () => {
+    const activity = async () => {
       if (isSilent) throw new Error("the boundary does not answer");
-      return { open: 0, sent: 0, unknown: 0 };
+      return noActivity;
     };
     const checkpointMs = async () => undefined;
     await using world = await begun(
       { jobTemplate: template, activeDeadlineSeconds: 60 },
-      { resources: { openEffects, checkpointMs } },
+      { resources: { activity, checkpointMs } },
     );
     await world.until("stopped", async () => (await world.job("import-1"))?.spec.activeDeadlineSeconds === 1);
     await world.clock.advance(5000);
@@ -161,9 +166,9 @@ describe("one task", () => {
 
   test("over its time while nobody can say how far its data has come: stopped all the same", async () => {
     const spec = { jobTemplate: template, progressDeadlineSeconds: 20, activeDeadlineSeconds: 60 };
-    const openEffects = async () => ({ open: 0, sent: 0, unknown: 0 });
+    const activity = async () => noActivity;
     const checkpointMs = () => Promise.reject(new Error("the boundary does not answer"));
-    await using world = await begun(spec, { resources: { openEffects, checkpointMs } });
+    await using world = await begun(spec, { resources: { activity, checkpointMs } });
     const isStopped = async () => (await world.job("import-1"))?.spec.activeDeadlineSeconds === 1;
     await world.clock.advance(50_000);
     expect(await isStopped()).toBe(false);
@@ -184,7 +189,8 @@ describe("one task", () => {
       decision: { by: "ann", reason: "the payment is there" },
       choice: { action: "reconcile", outcome: "Succeeded" },
     });
-    await world.until("it may go", async () => (await ttl()) === 60);
+    // The TTL includes the 600 s that the Job has already waited.
+    await world.until("it may go", async () => (await ttl()) === 660);
     expect(await world.status()).toMatchObject({ state: "Succeeded", attemptsStarted: 1 });
   });
 });
@@ -371,7 +377,7 @@ describe("no second run that nobody asked for", () => {
 });
 
 describe("Jobs that cannot be made", () => {
-  test("refused: told in the API server's words, tried every half minute, forgotten once it is made", async () => {
+  test("refused: told in the API server's words, retried with backoff, forgotten once it is made", async () => {
     const world = await makeTaskWorld();
     const heal = world.api.fault({ verb: "create", resource: "jobs" }, answered("Forbidden"), 1000);
     const stop = await world.lead("one");
@@ -384,7 +390,11 @@ describe("Jobs that cannot be made", () => {
         { type: "Complete", status: "False", message: expect.stringContaining("as the test wants it") },
       ],
     });
-    expect(world.writes("one")).toEqual({ "create jobs": 4, "update fencedtasks/status": 2 });
+    expect(world.writes("one")).toEqual({
+      "create jobs": 4,
+      "patch fencedtasks": 1,
+      "update fencedtasks/status": 2,
+    });
     expect(world.told).toEqual([expect.stringMatching(/^JobRefused: .*as the test wants it/)]);
     heal();
     const pod = await world.pod("import-1");

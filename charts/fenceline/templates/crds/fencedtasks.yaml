@@ -66,7 +66,7 @@ spec:
       schema:
         openAPIV3Schema:
           type: object
-          description: "Work that is taken over without being done twice: attempts that cannot overwrite one another, each resumed from the last checkpoint."
+          description: Resumable work with one current attempt at a time. Each attempt continues from the last checkpoint, and updates from superseded attempts are rejected.
           required:
             - spec
           properties:
@@ -97,13 +97,33 @@ spec:
                   minimum: 1
                   maximum: 1000
                   format: int32
+                maxAttemptsWithoutProgress:
+                  description: "The task fails after this many consecutive attempts that end, for any reason, without saving a checkpoint: 1 to 2147483647. Default: maxAttempts + 20."
+                  type: integer
+                  minimum: 1
+                  maximum: 2147483647
+                  format: int32
                 backoffSeconds:
                   default: 10
-                  description: "Seconds between the end of an attempt and the next one: 0 to 86400, default 10."
+                  description: "Delay in seconds before the first retry. It doubles with each further failure or attempt without progress: 0 (no backoff) to 86400, default 10."
                   type: integer
                   minimum: 0
                   maximum: 86400
                   format: int32
+                maxBackoffSeconds:
+                  default: 600
+                  description: "The retry delay stops growing at this many seconds: 0 to 86400, default 600."
+                  type: integer
+                  minimum: 0
+                  maximum: 86400
+                  format: int32
+                onInterruptedExit:
+                  description: "How to treat exit code 0 after an eviction, a pod deletion or another request to stop: Succeed (the work is finished), Retry (start another attempt) or Reconcile (wait for an operator). An explicit complete call always wins. Default: a pod that succeeded counts as finished, with a Warning event."
+                  type: string
+                  enum:
+                    - Succeed
+                    - Retry
+                    - Reconcile
                 activeDeadlineSeconds:
                   description: "Seconds that an attempt may work before it is stopped and counts as failed: 1 to 2147483647. Default: no end."
                   type: integer
@@ -182,6 +202,23 @@ spec:
                   minimum: 0
                   maximum: 2147483647
                   format: int32
+                attemptsWithoutProgress:
+                  description: Consecutive attempts that ended without success and without a new checkpoint. Absent if 0.
+                  type: integer
+                  minimum: 0
+                  maximum: 2147483647
+                  format: int32
+                effectTokens:
+                  description: Tokens under which this task sent side effects that may still be unresolved.
+                  x-kubernetes-list-type: atomic
+                  type: array
+                  items:
+                    type: string
+                    pattern: ^(0|[1-9][0-9]{0,18})$
+                    description: A decimal string.
+                    x-kubernetes-validations:
+                      - rule: size(self) < 19 || self <= '9223372036854775807'
+                        message: "tokens end at 9223372036854775807: give a smaller one"
                 attemptsStarted:
                   default: 0
                   description: Attempts that were ever begun.
@@ -264,6 +301,9 @@ spec:
                           - Unknown
                       reason:
                         description: Why it ended so, as one word for programs.
+                        type: string
+                      interruption:
+                        description: "Set if the application exited 0 after it was told to stop: the cause, such as PodDeleted."
                         type: string
                       checks:
                         default: 0

@@ -18,13 +18,17 @@ spec:
         operations:
           - CREATE
           - UPDATE
+          - DELETE
         resources:
           - jobs
   matchConditions:
     - name: ours
       expression: request.userInfo.username in ['system:serviceaccount:{{ .Release.Namespace }}:fenceline-controller']
   validations:
-    - expression: object.metadata.?labels[?'fenceline.dev/task'].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))
+    - expression: object != null || oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask')
+      message: Fenceline deletes only Jobs that belong to a FencedTask
+      reason: Forbidden
+    - expression: object == null || object.metadata.?labels[?'fenceline.dev/task'].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))
       message: Fenceline makes Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
       reason: Forbidden
 ---

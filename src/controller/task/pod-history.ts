@@ -1,0 +1,25 @@
+/** Facts about a task's pods that only the watch reveals, and a later read cannot. */
+import type { AttemptPod } from "../../api/k8s.ts";
+import { classifyPod } from "../../core/pod.ts";
+import { attemptsKept } from "../../core/task.ts";
+import { findInterruption, isTerminal } from "./end.ts";
+
+export interface PodHistory {
+  /** The uids of pods whose application exited before anything told the pod to stop. */
+  uninterrupted: readonly string[];
+  /** The final status of deleted pods, which the API server keeps only for an instant. */
+  deleted: readonly AttemptPod[];
+}
+
+export const emptyPodHistory: PodHistory = { uninterrupted: [], deleted: [] };
+
+export const recordPod = (history: PodHistory, pod: AttemptPod, isDeleted: boolean): PodHistory => {
+  const { uninterrupted, deleted } = history;
+  const { uid } = pod.metadata;
+  if (isDeleted)
+    return isTerminal(pod) ? { ...history, deleted: [...deleted, pod].slice(-attemptsKept) } : history;
+  const hasExited = classifyPod(pod).outcome !== undefined && findInterruption(pod) === undefined;
+  return hasExited && !uninterrupted.includes(uid)
+    ? { ...history, uninterrupted: [...uninterrupted, uid].slice(-attemptsKept) }
+    : history;
+};

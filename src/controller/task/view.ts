@@ -1,0 +1,110 @@
+/** Builds the planner's input from the observed objects and from how long each has been unchanged. */
+import type { FencedTask } from "../../api/fenced-task.ts";
+import type { AttemptPod, JobObject } from "../../api/k8s.ts";
+import { type Observation, takeableAt } from "../../core/observation.ts";
+import { classifyPod } from "../../core/pod.ts";
+import { after, elapsed, type MonoTime, type WallTime } from "../../core/time.ts";
+import { type FencedLease, heldSeconds } from "../../kube/leases.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { parseMicroTime } from "../../runtime/microtime.ts";
+import { loadTask } from "../../task-store/backup.ts";
+import { rightOf } from "./end.ts";
+import { podOf, type TaskView } from "./plan.ts";
+import { emptyPodHistory, type PodHistory } from "./pod-history.ts";
+
+/** A Lease, and since when its record has stood unchanged. */
+export interface ObservedLease {
+  lease: FencedLease;
+  observation: Observation;
+}
+
+/** A task with all that belongs to it, as it was seen. */
+export interface SeenTask {
+  object: FencedTask;
+  jobs: readonly JobObject[];
+  pods: readonly AttemptPod[];
+  lease: ObservedLease | undefined;
+}
+
+/** Kept of each task between two runs, in this process alone. */
+export interface TaskMemory {
+  /** What stands as it stands, and since when. */
+  stood: Map<string, { as: string; since: MonoTime }>;
+  /** The Job that cannot be made before this moment, and for which version of the task. */
+  paused: { job: string; until: MonoTime; delayMs: number } | undefined;
+  history: PodHistory;
+  /** The last write of the backup annotation, and when the next one for the same milestone is allowed. */
+  annotated?: { milestone: string; until: MonoTime };
+}
+
+export const makeTaskMemory = (): TaskMemory => ({
+  stood: new Map(),
+  paused: undefined,
+  history: emptyPodHistory,
+});
+
+export const pausedJob = ({ metadata }: FencedTask, id: string): string => `${id}/${metadata.generation}`;
+
+const msBetween = (start: WallTime | undefined, end: WallTime | undefined): number =>
+  start === undefined || end === undefined ? 0 : Number(end - start) / 1000;
+
+export const viewOf = (
+  { object, jobs, pods, lease }: SeenTask,
+  memory: TaskMemory,
+  clock: Clock,
+): TaskView => {
+  const now = clock.mono();
+  /** `recordedMs`: for how long by what others wrote. Only a process that sees the task for the first time asks it. */
+  const standsMs = (what: string, as: string, recordedMs = 0): number => {
+    const known = memory.stood.get(what);
+    if (known?.as === as) return elapsed(known.since, now);
+    const passedMs = known === undefined ? Math.max(0, recordedMs) : 0;
+    memory.stood.set(what, { as, since: after(now, -passedMs) });
+    return passedMs;
+  };
+  const task = loadTask(object);
+  const held = task.attempts.findLast(({ end, held }) => end === undefined && held !== undefined)?.held;
+  // No longer than its Lease bears out, whatever this clock says.
+  const heldMs = lease === undefined ? 0 : heldSeconds(lease.lease, clock.wall()) * 1000;
+  // Counted from the end of the lease as it was at the last checkpoint: later than that by one term, never earlier.
+  const acquired = parseMicroTime(lease?.lease.object.spec.acquireTime ?? "");
+  const spokeMs = heldMs - msBetween(acquired, task.leaseEnds);
+  const leaseMs =
+    lease === undefined
+      ? Infinity
+      : elapsed(
+          now,
+          takeableAt(lease.observation, lease.lease.view, true, {
+            durationSeconds: Infinity,
+            lockDelaySeconds: 0,
+            fenced: true,
+          }),
+        );
+  const right = held === undefined ? "forgotten" : rightOf(lease?.lease.view, held, leaseMs <= 0);
+  const ended = task.attempts.findLast(({ end }) => end !== undefined);
+  const { paused } = memory;
+  const planned = task.attempts.find(({ end }) => end === undefined)?.id ?? "";
+  const job = jobs.find(({ metadata }) => metadata.name === planned);
+  const podStates = task.attempts
+    .flatMap((attempt) => (attempt.end === undefined ? (podOf(attempt, pods) ?? []) : []))
+    .map((pod) => `${pod.metadata.uid} ${classifyPod(pod).state}`);
+  return {
+    object,
+    task,
+    jobs,
+    pods,
+    history: memory.history,
+    hasLease: lease !== undefined,
+    right,
+    since: {
+      pod: standsMs("pod", podStates.join()),
+      right: standsMs("right", `${held?.token} ${right}`),
+      held: standsMs("held", `${held?.token}`, heldMs),
+      checkpoint: standsMs("checkpoint", `${held?.token} ${task.checkpoint?.sequence}`, spokeMs),
+      job: standsMs("job", `${job?.metadata.uid} ${job?.spec.suspend} ${pods.length}`),
+      end: standsMs("end", `${ended?.id} ${ended?.held?.token}`, msBetween(ended?.end?.time, clock.wall())),
+    },
+    leaseMs,
+    pauseMs: paused?.job === pausedJob(object, planned) ? elapsed(now, paused.until) : 0,
+  };
+};

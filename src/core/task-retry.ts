@@ -1,0 +1,126 @@
+/** Retry policy of a task: backoff, limits, interrupted exits and side effects with an unknown outcome. */
+import type { AttemptEnd, AttemptEvidence, Task, TaskMessage } from "./task.ts";
+import type { Token } from "./token.ts";
+
+/** The default of `maxAttemptsWithoutProgress` is `maxAttempts` plus this number. */
+export const extraAttempts = 20;
+
+/** A task is reported as stalled after this many consecutive attempts without progress. */
+export const stalledAttempts = 5;
+const stalledReasons: readonly string[] = ["NoProgress", "JobRefused", "PodMissing", "ResourceMissing"];
+
+/** Whether the task is unlikely to finish without an operator. */
+export const isStalled = ({ state, reason, attemptsWithoutProgress }: Task): boolean =>
+  stalledReasons.includes(reason) ||
+  ((state === "Pending" || state === "Leased") && attemptsWithoutProgress >= stalledAttempts);
+
+/** The delay before the next attempt. It doubles with each failure and each attempt without progress. */
+export const computeBackoffMs = (
+  { failures, attemptsWithoutProgress }: Task,
+  { backoffSeconds, maxBackoffSeconds }: { backoffSeconds: number; maxBackoffSeconds: number },
+): number => {
+  const doublings = Math.min(Math.max(failures, attemptsWithoutProgress, 1) - 1, 30);
+  return 1000 * Math.min(backoffSeconds * 2 ** doublings, Math.max(backoffSeconds, maxBackoffSeconds));
+};
+
+export const interruptedExitPolicies = ["Succeed", "Retry", "Reconcile"] as const;
+export type InterruptedExitPolicy = (typeof interruptedExitPolicies)[number];
+
+/** The reason of an attempt whose application exited 0 after it was told to stop. */
+export const interruptedExit = "InterruptedExit";
+
+/** Applies `spec.onInterruptedExit`. */
+export const resolveInterruptedExit = (
+  interruption: string,
+  policy: InterruptedExitPolicy = "Succeed",
+): Omit<AttemptEnd, "openEffects"> =>
+  policy === "Succeed"
+    ? { outcome: "Succeeded", reason: "Completed", interruption }
+    : { outcome: policy === "Retry" ? "Moved" : "Unknown", reason: interruptedExit, interruption };
+
+/** What holders have recorded behind the boundary of one resource. */
+export interface BoundaryActivity {
+  /** Side effects that were sent and have no known outcome. */
+  effects: readonly {
+    /** The tokens under which it was sent. */
+    tokens: readonly Token[];
+    /** Its sender is still waiting for the response. */
+    inFlight: boolean;
+    /** The provider still honors its idempotency key. */
+    resendable: boolean;
+  }[];
+  /** The tokens under which the current transactional checkpoints were saved. */
+  checkpointTokens: readonly Token[];
+}
+
+export const noActivity: BoundaryActivity = { effects: [], checkpointTokens: [] };
+
+/** The tokens under which the task may have sent side effects that are still unresolved. */
+export const listOwnTokens = ({ attempts, effectTokens }: Task): Token[] => [
+  ...new Set([...effectTokens, ...attempts.flatMap(({ held }) => held?.token ?? [])]),
+];
+
+/** Selects the activity of one task. Side effects of the resource's other holders do not affect it. */
+export const collectEvidence = (
+  task: Task,
+  { effects, checkpointTokens }: BoundaryActivity,
+): { inFlight: boolean; evidence: AttemptEvidence } => {
+  const ownTokens = listOwnTokens(task);
+  const own = effects.filter(({ tokens }) => tokens.some((token) => ownTokens.includes(token)));
+  const unknown = own.filter(({ inFlight }) => !inFlight);
+  return {
+    inFlight: unknown.length < own.length,
+    evidence: {
+      openEffects: unknown.length,
+      resendable: unknown.every(({ resendable }) => resendable),
+      effectTokens: ownTokens.filter((token) => own.some(({ tokens }) => tokens.includes(token))),
+      checkpointTokens,
+    },
+  };
+};
+
+export interface AttemptLimits {
+  maxAttempts: number;
+  maxAttemptsWithoutProgress?: number;
+  /** The next attempt discards the checkpoint, so saving one is not progress. */
+  fromStart?: boolean;
+}
+
+/** Reasons for ending an attempt that was still waiting for the resource and is no longer wanted. */
+export const withdrawalReasons: readonly string[] = ["NotNeeded", "Suspended"];
+
+/** The new value of `attemptsWithoutProgress` when the attempt with `token` ends without success. */
+export const countAttempt = (
+  task: Task,
+  token: Token | undefined,
+  { checkpointTokens = [], fromStart }: AttemptEvidence & Pick<AttemptLimits, "fromStart">,
+): number => {
+  const saved = [...checkpointTokens, fromStart === true ? undefined : task.checkpoint?.token];
+  return token !== undefined && saved.includes(token) ? 0 : task.attemptsWithoutProgress + 1;
+};
+
+export type EndMessage = Extract<TaskMessage, { kind: "ended" }>;
+
+const applyOutcome = (task: Task, { outcome, reason }: AttemptEnd, message: EndMessage): Task => {
+  const { token, maxAttempts, maxAttemptsWithoutProgress = Infinity } = message;
+  if (outcome === "Unknown") return { ...task, state: "NeedsReconciliation", reason };
+  if (outcome === "Succeeded")
+    return { ...task, state: "Succeeded", reason: "Completed", attemptsWithoutProgress: 0 };
+  if (token === undefined && withdrawalReasons.includes(reason)) return { ...task, state: "Pending", reason };
+  const failures = task.failures + (outcome === "Failed" ? 1 : 0);
+  const counted = { ...task, failures, attemptsWithoutProgress: countAttempt(task, token, message) };
+  if (outcome === "Failed" && failures >= maxAttempts)
+    return { ...counted, state: "Failed", reason: "AttemptsExhausted" };
+  return counted.attemptsWithoutProgress >= maxAttemptsWithoutProgress
+    ? { ...counted, state: "Failed", reason: "NoProgress" }
+    : { ...counted, state: "Pending", reason };
+};
+
+/** The task after its current attempt has ended. */
+export const concludeAttempt = (task: Task, end: AttemptEnd, message: EndMessage): Task => {
+  const next = applyOutcome(task, end, message);
+  // Only a further attempt can resend an effect.
+  return end.openEffects === 0 || (message.resendable === true && next.state === "Pending")
+    ? next
+    : { ...task, state: "NeedsReconciliation", reason: "EffectUnknown" };
+};

@@ -1,0 +1,156 @@
+/** Tasks whose pods were not written for Fenceline. */
+import { readFileSync } from "node:fs";
+import { beforeAll, describe, test } from "vitest";
+import type { FencedTask } from "../../../src/api/fenced-task.ts";
+import { apiVersion } from "../../../src/api/names.ts";
+import { sharedNodes } from "../../harness/local-cluster/shared.ts";
+import { installed } from "../../support/e2e/installation.ts";
+import { cli } from "../../unit/cli/in-process.ts";
+
+const lab = sharedNodes();
+const slowly = { timeout: 200_000, interval: 500 };
+let namespace: string;
+const kubectl = (...args: string[]) => lab.kubectl([...args, "-n", namespace]);
+const fenceline = async (...args: string[]) =>
+  (await cli([...args, "-n", namespace, "--kubeconfig", lab.kubeconfig])).stdout;
+
+beforeAll(async () => {
+  await installed(lab);
+  namespace = await lab.namespace("tasks");
+  await kubectl(
+    "create",
+    "rolebinding",
+    "workers",
+    "--clusterrole=fenceline-worker",
+    `--serviceaccount=${namespace}:default`,
+  );
+});
+
+const shell = (name: string, script: string) => ({ name, image: "busybox:1", command: ["sh", "-c", script] });
+const untilSignal = (handler: string) => `trap "${handler}" TERM; echo ready; sleep 900 & wait`;
+
+const applyTask = async (name: string, pod: object, spec: object = {}) => {
+  const metadata = { namespace, name };
+  await lab.apply(
+    {
+      apiVersion,
+      kind: "FencedResource",
+      metadata,
+      spec: { lease: { durationSeconds: 30, renewIntervalSeconds: 2 } },
+    },
+    {
+      apiVersion,
+      kind: "FencedTask",
+      metadata,
+      spec: {
+        resource: name,
+        backoffSeconds: 0,
+        onInterruptedExit: "Reconcile",
+        jobTemplate: {
+          spec: { template: { metadata: { annotations: { "fenceline.dev/yield-after": "30" } }, spec: pod } },
+        },
+        ...spec,
+      },
+    },
+  );
+  /** The state, followed by the outcome of each attempt. */
+  return async () => {
+    const { status } = JSON.parse(
+      await lab.get(`/apis/${apiVersion}/namespaces/${namespace}/fencedtasks/${name}`),
+    ) as FencedTask;
+    return [status?.state, ...(status?.attempts ?? []).map(({ outcome, reason }) => `${outcome} ${reason}`)];
+  };
+};
+
+describe.concurrent("a task", { timeout: 300_000 }, () => {
+  test("reports a missing image and recovers when it is corrected", async ({ expect }) => {
+    const app = shell("app", "true");
+    const read = await applyTask("image", {
+      containers: [{ ...app, image: "missing:1", imagePullPolicy: "Never" }],
+    });
+    await kubectl("wait", "ft/image", "--for=jsonpath={.status.reason}=PodNotRunning", "--timeout=200s");
+    await applyTask("image", { containers: [app] });
+    expect(await fenceline("tasks", "show", "image")).toMatch(
+      /Pod: +image-1-\w+ is Stuck \(container app: ErrImageNeverPull\)/,
+    );
+    expect(await fenceline("doctor")).toMatch(/task \S+\/image: pod .*ErrImageNeverPull/);
+    await expect.poll(read, slowly).toEqual(["Succeeded", "Moved ErrImageNeverPull", "Succeeded Completed"]);
+  });
+
+  test("from the guide completes", async ({ expect }) => {
+    const guide = readFileSync(new URL("../../../docs/guides/tasks.md", import.meta.url), "utf8");
+    const [, manifest = ""] = /```yaml\n([^]*?)```/.exec(guide) ?? [];
+    await lab.apply({ apiVersion, kind: "FencedResource", metadata: { namespace, name: "orders" } });
+    await lab.kubectl(["apply", "-f", "-", "--warnings-as-errors"], {
+      input: manifest.replace("shop", namespace),
+    });
+    await kubectl("wait", "--for=condition=Complete", "ft/import-2026-12", "--timeout=200s");
+    expect(await fenceline("tasks", "show", "import-2026-12")).toContain("Succeeded (Completed)");
+  });
+
+  test("with a slow sidecar succeeds once, and stays finished after a restore", async ({ expect }) => {
+    const proxy = { ...shell("proxy", untilSignal("sleep 6; exit 1")), restartPolicy: "Always" };
+    const read = await applyTask("sidecar", {
+      initContainers: [proxy, shell("migrate", "true")],
+      containers: [shell("app", "sleep 2")],
+    });
+    await expect.poll(read, slowly).toEqual(["Succeeded", "Succeeded Completed"]);
+    await expect
+      .poll(() => kubectl("get", "ft/sidecar", "-o=jsonpath={.metadata.annotations}"), slowly)
+      .toContain("Succeeded");
+    const input = await kubectl("get", "fr/sidecar", "ft/sidecar", "-o=yaml");
+    await lab.kubectl(["delete", "-f", "-"], { input });
+    await lab.kubectl(["create", "-f", "-"], { input });
+    await expect.poll(read, slowly).toEqual(["Succeeded"]);
+    const readCeiling = async () =>
+      Number(await kubectl("get", "fr/sidecar", "-o=jsonpath={.status.tokens.ceiling}"));
+    await expect.poll(readCeiling, slowly).toBeGreaterThan(2 ** 20);
+  });
+
+  test("that exits 0 after an eviction follows onInterruptedExit", async ({ expect }) => {
+    const read = await applyTask("evicted", { containers: [shell("app", untilSignal("exit 0"))] });
+    await expect.poll(read, slowly).toContain("Running");
+    await expect.poll(() => kubectl("logs", "job/evicted-1"), slowly).toContain("ready");
+    const name = await kubectl(
+      "get",
+      "pods",
+      "-l",
+      "job-name=evicted-1",
+      "-o=jsonpath={.items[0].metadata.name}",
+    );
+    await lab.kubectl(
+      ["create", "--raw", `/api/v1/namespaces/${namespace}/pods/${name}/eviction`, "-f", "-"],
+      {
+        input: JSON.stringify({ apiVersion: "policy/v1", kind: "Eviction", metadata: { namespace, name } }),
+      },
+    );
+    await expect.poll(read, slowly).toEqual(["NeedsReconciliation", "Unknown InterruptedExit"]);
+  });
+
+  test("whose Job is deleted records the attempt as moved", async ({ expect }) => {
+    const read = await applyTask(
+      "deleted",
+      { containers: [shell("app", untilSignal("exit 143"))] },
+      { backoffSeconds: 86_400 },
+    );
+    await expect.poll(read, slowly).toContain("Running");
+    await kubectl("delete", "job/deleted-1");
+    await expect.poll(read, slowly).toEqual(["Pending", "Moved PodDeleted"]);
+  });
+
+  test("whose pods the kubelet rejects stops at the limit and keeps ten Jobs", async ({ expect }) => {
+    const securityContext = { sysctls: [{ name: "kernel.msgmax", value: "65536" }] };
+    const read = await applyTask(
+      "rejected",
+      { securityContext, containers: [shell("app", "true")] },
+      { maxAttemptsWithoutProgress: 11 },
+    );
+    await expect.poll(read, slowly).toContain("Failed");
+    const listObjects = async () =>
+      (await kubectl("get", "jobs,pods", "-l", "fenceline.dev/task=rejected", "-o=name")).trim().split("\n");
+    await expect.poll(listObjects, slowly).toHaveLength(20);
+    expect(await fenceline("doctor")).toContain(
+      "11 consecutive attempts made no progress; the last one ended with SysctlForbidden",
+    );
+  });
+});
