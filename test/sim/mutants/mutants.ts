@@ -705,6 +705,7 @@ export const mutants: readonly Mutant[] = [
     "stuck_pod_replaced",
     "an attempt whose application cannot start is replaced",
     edit("src/controller/task/plan.ts", "    planTimeout(view, open),", ""),
+    edit("src/core/pod-lease.ts", "waiters > 0 || !started", "waiters > 0"),
   ),
   task(
     "jobs_pruned",

@@ -59,7 +59,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
     "a controller that lacks a right",
     () => installation.api.reviews.forbid(controller, "patch", "*"),
     "FL006",
-    "fenceline-system/fenceline-controller may not patch fencedresources/status.fenceline.dev, ",
+    "fenceline-system/fenceline-controller may not patch fencedresources.fenceline.dev, patch fencedtasks.fenceline.dev, patch fencedresources/status.fenceline.dev, ",
     "kubectl apply --server-side --force-conflicts -f deploy/install.yaml",
   ],
   [
