@@ -83,7 +83,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
     sequence += 1;
     const body = { ...under, sequence, value };
     const kept = await insist(deps, settleMs, () => tasks.checkpoint(task, body, answerMs), lost);
-    if (kept.kind !== "ok") say(`checkpoint refused: ${textOf(kept)}`);
+    if (kept.kind !== "ok") say(`checkpoint rejected: ${textOf(kept)}`);
     return kept;
   };
 
@@ -158,7 +158,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
       const ask = () => tasks.end(task, { ...under, ...end }, lost.aborted ? releaseMs : answerMs);
       const ended = await untilTold(ask);
       if (how === "lost") {
-        say("its end does not count for the task");
+        say("the task did not accept this outcome");
         return exitCode("lost", true);
       }
       if (ended.kind !== "ok") {

@@ -51,7 +51,7 @@ const outdated = (key: string, token: Token, task: Task): Problem => {
   if (token < generation)
     return problem(
       "stale_fencing_token",
-      `${key} went on under token ${generation}: what comes under token ${token} is refused`,
+      `${key} continued under token ${generation}: token ${token} is stale`,
       { token: String(generation) },
     );
   return hasEnded(task)

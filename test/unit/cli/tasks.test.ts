@@ -96,10 +96,8 @@ describe("exec --task", { timeout }, () => {
     expect(await next.ended).toBe(0);
     writeFileSync(go, "");
     expect(await late.ended).toBe(122);
-    expect(late.stdout()).toContain(
-      "409 shop/late went on under token 2: what comes under token 1 is refused",
-    );
-    expect(late.stderr()).toContain("the task does not take this end: shop/late went on under token 2");
+    expect(late.stdout()).toContain("409 shop/late continued under token 2: token 1 is stale");
+    expect(late.stderr()).toContain("the task does not take this end: shop/late continued under token 2");
 
     const shown = lines(await tasks("show", "shop/late"));
     expect(shown).toContain("State:  Succeeded (Completed): the work is done");

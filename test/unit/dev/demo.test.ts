@@ -29,9 +29,9 @@ it("ends with the refusals, the row of the newest holder, one payment, a task do
   expect(stdout).toMatch(new RegExp(`alice .*REJECTED .* payment with token ${offered} was not sent\\n`));
   expect(stdout).toContain("payments that reached the provider: 1\n");
   expect(stdout).toContain("StaleWriteRejected");
-  const late = `went on under token ${accepted}: what comes under token ${offered} is refused`;
-  expect(stdout).toMatch(new RegExp(`alice .*checkpoint refused: shop/orders ${late}`));
-  expect(stdout).toMatch(/alice .*its end does not count for the task\n/);
+  const late = `continued under token ${accepted}: token ${offered} is stale`;
+  expect(stdout).toMatch(new RegExp(`alice .*checkpoint rejected: shop/orders ${late}`));
+  expect(stdout).toMatch(/alice .*the task did not accept this outcome\n/);
   expect(stdout).toMatch(/State: +Succeeded/);
   expect(stdout).toMatch(new RegExp(`\\n +bob +${accepted} .* Succeeded .*\\n +alice +${offered} .* Moved `));
   expect(await readdir(folder)).toEqual([]);
