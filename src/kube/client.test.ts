@@ -33,7 +33,7 @@ const status = (code: number, reason: string, headers: Record<string, string> = 
 it("a cluster without our definitions is told from what is no API server", async () => {
   const { client } = against(json(404, "404 page not found\n"));
   await expect(client.get(fencedResourceKind, ref)).rejects.toThrow(
-    /does not know Fenceline: install [^\n]*$/,
+    /Fenceline CRDs are not installed: install [^\n]*$/,
   );
 });
 
@@ -161,4 +161,12 @@ describe("what a read says", () => {
       outcome: "unknown",
     });
   });
+});
+
+it("reports a plain-text 429 as throttling", async () => {
+  const client = makeKubeClient({
+    request: async () => ({ status: 429, headers: {}, body: "Too many requests, please try again later.\n" }),
+    open: () => Promise.reject(new Error("no watch expected")),
+  });
+  await expect(client.list(leaseKind, {})).rejects.toThrow(/429: throttled by the API server: retry later$/);
 });

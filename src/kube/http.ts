@@ -55,6 +55,19 @@ const retryAfter = (
 const excerpt = (body: string): string =>
   body.trim() === "" ? "an empty answer" : JSON.stringify(body.slice(0, 120));
 
+const describeFailure = (
+  path: string,
+  answer: { status: number; body: string },
+  status?: StatusObject,
+): string => {
+  // API Priority and Fairness rejects in plain text, without a Status.
+  if (answer.status === 429) return `throttled by the API server: ${status?.message ?? "retry later"}`;
+  if (status?.message !== undefined) return status.message;
+  return answer.status === 404 && path.startsWith(`/apis/${group}/`)
+    ? "Fenceline CRDs are not installed: install the chart, or select another cluster"
+    : `${excerpt(answer.body)}; is it a Kubernetes API server?`;
+};
+
 /** Reads an answer that is not the wanted one. */
 export const answerError = (
   request: Pick<HttpRequest, "method" | "path">,
@@ -63,11 +76,7 @@ export const answerError = (
 ): KubeError => {
   const status = statusOf(answer.body);
   const what = `${request.method} ${request.path.split("?")[0]}`;
-  const said =
-    status?.message ??
-    (answer.status === 404 && request.path.startsWith(`/apis/${group}/`)
-      ? "this cluster does not know Fenceline: install the chart there, or name another cluster"
-      : `${excerpt(answer.body)}; is it a Kubernetes API server?`);
+  const said = describeFailure(request.path, answer, status);
   const message =
     answer.status === 401
       ? `${what}: the API server does not accept the credentials (401): ${transport.source ?? "check them"}`

@@ -243,6 +243,7 @@ describe("faults", () => {
   it.each([
     ["refuses every request", () => reset()],
     ["answers 500", () => failure(500, "InternalError")],
+    ["answers 429", () => failure(429, "TooManyRequests")],
     ["answers 401", () => failure(401, "Unauthorized")],
     ["answers 410", () => failure(410, "Expired")],
     ["answers what is no list", () => ({ status: 200, headers: {}, body: "<html>" })],
@@ -479,5 +480,52 @@ describe("a clean stop", () => {
     });
     await reflector.start(stop.signal);
     expect(calls).toEqual(["a"]);
+  });
+});
+
+describe("a throttled watch", () => {
+  /** The current watch ends in order, and the following ones get 429 until `recover`. */
+  const throttle = async () => {
+    const world = await setup();
+    const { server, clock } = world;
+    const restore = server.snapshot();
+    server.put("a", lease("y"));
+    await clock.advance(11_000);
+    server.intercept(({ verb }) => (verb === "watch" ? failure(429, "TooManyRequests") : undefined));
+    server.end();
+    await clock.advance(2_000);
+    const recover = async () => {
+      server.intercept(() => undefined);
+      await clock.advance(15_000);
+      world.level();
+    };
+    return { ...world, restore, recover };
+  };
+
+  it("resumes after brief throttling without a list or a new epoch", async () => {
+    const { server, reflector, recover } = await throttle();
+    server.put("b", lease("x"));
+    await recover();
+    expect(reflector.stats()).toMatchObject({ lists: 1, interruptions: 0 });
+    expect(reflector.stats().watches).toBeGreaterThan(3);
+  });
+
+  it("detects a restore that lowered the resourceVersion", async () => {
+    const { changes, restore, recover } = await throttle();
+    restore();
+    await recover();
+    expect(changes).toContain("regressed");
+  });
+
+  it("lists once after prolonged throttling, and detects a restore that has passed its position", async () => {
+    const { server, clock, reflector, changes, states, restore, recover } = await throttle();
+    restore();
+    for (const name of ["b", "c"]) server.put(name, lease("x"));
+    await clock.advance(120_000);
+    expect([reflector.healthy(), reflector.stats().lists]).toEqual([false, 1]);
+    await recover();
+    expect(reflector.stats().lists).toBe(2);
+    expect(changes).toContain("regressed");
+    expect(states).toEqual(["interrupted", "resumed"]);
   });
 });

@@ -6,7 +6,7 @@
  * | listing | reads all pages | watching · back-off when it fails, also by 410 on a later page |
  * | verifying | asks for the server's resourceVersion | watching · listing when it is below ours (restore) |
  * | watching | reads lines for 20 … 30 s, until the server ends the watch in order | watching · verifying if no bookmark came |
- * | back-off | waits 0.25 … 10 s, jittered, or what the server asks for | verifying after a watch broke · else listing |
+ * | back-off | waits 0.25 … 10 s, jittered, or what the server asks for | verifying after a broken watch or a 429 · else listing |
  *
  * Watches are short, because the server sends a bookmark 2 s before the end of each: a bookmark proves that the
  * connection is alive and the position current. A watch that does not end in order within 5 s of its time is dead
@@ -20,11 +20,12 @@
  *   and the server could be reached all the while.
  * - The epoch grows when the watch ends in any way but in order, and again when the next one is accepted. Whoever
  *   judges "nothing happened for so long" begins anew with each epoch. Objects that changed in the gap arrive as changes.
+ *   Brief throttling (429) does not count: the cache only lags, and the next watch replays the gap.
  * - If etcd alone is restored and its API servers run on, these go on showing what is gone, to everybody: they have to
  *   be restarted. Until then the cache equals what they show.
  */
 import { anyObjectSchema, bookmarkSchema, listSchema, statusSchema, watchEventSchema } from "../api/k8s.ts";
-import { elapsed } from "../core/time.ts";
+import { elapsed, type MonoTime } from "../core/time.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { type Change, makeObjectCache } from "./cache.ts";
 import { KubeError } from "./errors.ts";
@@ -88,6 +89,8 @@ const lateMs = 5_000;
 /** A watch that lived this long was a good one: the next failure starts with a short delay again. */
 const steadyMs = 10_000;
 const backoff = { baseMs: 250, ceilingMs: 10_000 };
+/** Longer throttling is an interruption, and could hide a restore of etcd. */
+const maxThrottledMs = backoff.ceilingMs;
 
 /** Our position is of no use any more: only a whole list helps. */
 class Relist extends Error {}
@@ -125,6 +128,10 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   let verified = true;
   let accepted = false;
   let failures = 0;
+  /** Time of the first 429 since the last list or accepted watch. */
+  let throttledSince: MonoTime | undefined;
+  const isThrottledTooLong = (moreMs = 0) =>
+    throttledSince !== undefined && elapsed(throttledSince, clock.mono()) + moreMs > maxThrottledMs;
 
   const handlerFailed = (error: unknown) => {
     counts.handlerErrors++;
@@ -229,6 +236,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     if (newest !== undefined && isBelow(resourceVersion, newest)) regressed = true;
     position = newest = resourceVersion;
     verified = true;
+    throttledSince = undefined;
     const changes = cache.replace(objects, regressed);
     if (regressed) guarded(() => options.onRegressed?.());
     regressed = false;
@@ -298,6 +306,11 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       const answer = await transport.open(request, attempt.signal);
       if (answer.status !== 200)
         throw answerError(request, { ...answer, body: answer.body ?? "" }, transport);
+      if (isThrottledTooLong()) {
+        failures = 0;
+        throw new Relist("listing again after prolonged throttling");
+      }
+      throttledSince = undefined;
       accepted = true;
       resume();
       let bookmarked = false;
@@ -327,15 +340,13 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     if (position !== undefined) await watch(position, signal);
   };
 
-  const pause = async (error: unknown, signal: AbortSignal) => {
+  const retryDelayMs = (error: unknown): number => {
     const asked = error instanceof KubeError ? (error.retryAfterMs ?? 0) : 0;
-    const ms = Math.max(asked, backoffMs(Math.max(1, failures), backoff, random));
-    try {
-      await clock.sleep(ms, signal);
-    } catch {
-      // Stopped: the caller looks at the signal.
-    }
+    return Math.max(asked, backoffMs(Math.max(1, failures), backoff, random));
   };
+
+  /** Ends early when the reflector stops; the caller checks the signal. */
+  const pause = (ms: number, signal: AbortSignal) => clock.sleep(ms, signal).catch(() => {});
 
   const start = async (signal: AbortSignal): Promise<void> => {
     stopping = signal;
@@ -343,16 +354,19 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       accepted = false;
       try {
         await round(signal);
-        if (failures > 0) await pause(undefined, signal);
+        if (failures > 0) await pause(retryDelayMs(undefined), signal);
       } catch (error) {
         if (signal.aborted) break;
-        // Only a watch that broke off is resumed. After any other failure the server may have been restored meanwhile,
+        const throttled = !accepted && error instanceof KubeError && error.status === 429;
+        if (throttled) throttledSince ??= clock.mono();
+        // Only a broken or throttled watch is resumed. After any other failure the server may have been restored meanwhile,
         // and be past our position again: nothing but a list shows that. A restarted API server answers 410 anyway.
-        if (!accepted || error instanceof Relist) position = undefined;
+        if (!(accepted || throttled) || error instanceof Relist) position = undefined;
         if (!accepted) failures++;
         if (error instanceof KubeError && error.code === "forbidden") denied.resolve();
-        interrupt(messageOf(error), error);
-        await pause(error, signal);
+        const delayMs = retryDelayMs(error);
+        if (!throttled || isThrottledTooLong(delayMs)) interrupt(messageOf(error), error);
+        await pause(delayMs, signal);
       }
     }
     synced.reject(signal.reason);
