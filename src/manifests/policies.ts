@@ -208,12 +208,16 @@ const sequencePolicy = (ours: string): Policy => ({
   ],
 });
 
-const definitionName = `fencedsequences.${group}`;
+/** What deleting each CRD puts at risk. */
+const definitionRisks = {
+  [`fencedresources.${group}`]: "deleting this CRD deletes every FencedResource and ends all leases",
+  [`fencedsequences.${group}`]: "tokens of every resource may go back without their sequences",
+  [`fencedtasks.${group}`]: "deleting this CRD deletes every FencedTask with its result and checkpoint",
+};
 
 const definitionPolicy = (): Policy => ({
   name: "definition",
-  comment:
-    "Deleting the kind FencedSequence deletes every sequence and asks nobody, so it takes a confirmation too.",
+  comment: "Deleting a Fenceline CRD deletes all of its objects, so it requires confirmation.",
   rules: [
     {
       group: "apiextensions.k8s.io",
@@ -224,17 +228,15 @@ const definitionPolicy = (): Policy => ({
   ],
   matchConditions: [
     {
-      name: "sequences",
-      expression: `oldObject != null && oldObject.metadata.name == ${cel(definitionName)}`,
+      name: "ours",
+      expression: `oldObject != null && oldObject.metadata.name.endsWith(${cel(`.${group}`)})`,
     },
   ],
-  validations: [
-    {
-      expression: `${note("oldObject", confirmDelete)} == oldObject.metadata.name`,
-      message: `tokens of every resource may go back without their sequences. If that is wanted: kubectl annotate crd ${definitionName} ${confirmDelete}=${definitionName}`,
-      reason: "Forbidden",
-    },
-  ],
+  validations: Object.entries(definitionRisks).map(([name, risk]) => ({
+    expression: `oldObject.metadata.name != ${cel(name)} || ${note("oldObject", confirmDelete)} == ${cel(name)}`,
+    message: `${risk}. If that is wanted: kubectl annotate crd ${name} ${confirmDelete}=${name}`,
+    reason: "Forbidden",
+  })),
 });
 
 const resourcePolicy = (): Policy => ({

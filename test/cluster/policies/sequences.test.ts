@@ -96,15 +96,22 @@ describe("deleted", () => {
 });
 
 describe("the definition of the kind", () => {
-  const kind = "fencedsequences.fenceline.dev";
   const dryRun = ["--dry-run=server"];
   const everyDefinition =
     "/apis/apiextensions.k8s.io/v1/customresourcedefinitions?dryRun=All&labelSelector=app.kubernetes.io%2Fname%3Dfenceline";
 
-  test("deleted only when confirmed, alone or with others", async () => {
-    const message = `tokens of every resource may go back without their sequences. If that is wanted: kubectl annotate crd ${kind} ${confirmDelete}=${kind}`;
+  test.each([
+    ["fencedresources.fenceline.dev", "ends all leases"],
+    ["fencedsequences.fenceline.dev", "tokens of every resource may go back without their sequences"],
+    ["fencedtasks.fenceline.dev", "with its result and checkpoint"],
+  ])("%s is deleted only when confirmed, by name or as part of a collection", async (kind, risk) => {
+    const message = `${risk}. If that is wanted: kubectl annotate crd ${kind} ${confirmDelete}=${kind}`;
     expect(await refusal(cluster.kubectl(["delete", "crd", kind, ...dryRun]))).toContain(message);
-    expect(await refusal(cluster.kubectl(["delete", "--raw", everyDefinition]))).toContain(message);
+    expect(
+      await refusal(
+        cluster.kubectl(["delete", "--raw", `${everyDefinition}&fieldSelector=metadata.name%3D${kind}`]),
+      ),
+    ).toContain(message);
     await cluster.kubectl(["annotate", "crd", kind, `${confirmDelete}=${kind}`]);
     try {
       await cluster.kubectl(["delete", "crd", kind, ...dryRun]);
@@ -114,9 +121,24 @@ describe("the definition of the kind", () => {
   });
 
   test("other kinds are deleted as ever", async () => {
-    expect(await cluster.kubectl(["delete", "crd", "fencedresources.fenceline.dev", ...dryRun])).toContain(
-      "deleted",
-    );
+    const version = {
+      name: "v1",
+      served: true,
+      storage: true,
+      schema: { openAPIV3Schema: { type: "object" } },
+    };
+    await cluster.apply({
+      apiVersion: "apiextensions.k8s.io/v1",
+      kind: "CustomResourceDefinition",
+      metadata: { name: "widgets.example.com" },
+      spec: {
+        group: "example.com",
+        scope: "Cluster",
+        names: { kind: "Widget", plural: "widgets" },
+        versions: [version],
+      },
+    });
+    expect(await cluster.kubectl(["delete", "crd", "widgets.example.com"])).toContain("deleted");
   });
 });
 

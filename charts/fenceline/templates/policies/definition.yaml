@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Deleting the kind FencedSequence deletes every sequence and asks nobody, so it takes a confirmation too.
+    kubernetes.io/description: Deleting a Fenceline CRD deletes all of its objects, so it requires confirmation.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -20,11 +20,17 @@ spec:
         resources:
           - customresourcedefinitions
   matchConditions:
-    - name: sequences
-      expression: oldObject != null && oldObject.metadata.name == 'fencedsequences.fenceline.dev'
+    - name: ours
+      expression: oldObject != null && oldObject.metadata.name.endsWith('.fenceline.dev')
   validations:
-    - expression: oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == oldObject.metadata.name
+    - expression: oldObject.metadata.name != 'fencedresources.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedresources.fenceline.dev'
+      message: "deleting this CRD deletes every FencedResource and ends all leases. If that is wanted: kubectl annotate crd fencedresources.fenceline.dev fenceline.dev/confirm-delete=fencedresources.fenceline.dev"
+      reason: Forbidden
+    - expression: oldObject.metadata.name != 'fencedsequences.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedsequences.fenceline.dev'
       message: "tokens of every resource may go back without their sequences. If that is wanted: kubectl annotate crd fencedsequences.fenceline.dev fenceline.dev/confirm-delete=fencedsequences.fenceline.dev"
+      reason: Forbidden
+    - expression: oldObject.metadata.name != 'fencedtasks.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedtasks.fenceline.dev'
+      message: "deleting this CRD deletes every FencedTask with its result and checkpoint. If that is wanted: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
