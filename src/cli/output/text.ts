@@ -1,6 +1,7 @@
 /** Text for terminals. */
-import { stripVTControlCharacters, styleText } from "node:util";
-import Table from "cli-table3";
+import { styleText } from "node:util";
+import stringWidth from "string-width";
+import wrapAnsi from "wrap-ansi";
 import type { CliDeps, Out } from "../deps.ts";
 
 /** Without controls, formats and line breaks: what others wrote cannot move a cursor nor turn a line around. */
@@ -26,50 +27,35 @@ export const paintFor = (out: Out, env: CliDeps["env"]): Paint =>
     ? (style, text) => styleText(style, text, { validateStream: false })
     : (_, text) => text;
 
-const noLines = {
-  top: "",
-  "top-mid": "",
-  "top-left": "",
-  "top-right": "",
-  bottom: "",
-  "bottom-mid": "",
-  "bottom-left": "",
-  "bottom-right": "",
-  left: "",
-  "left-mid": "",
-  mid: "",
-  "mid-mid": "",
-  right: "",
-  "right-mid": "",
-  middle: "   ",
-};
+const gap = 3;
 
-/** Cells that the widest text takes at most: what is not Latin may take two for each character. */
 const widest = (texts: readonly string[]): number =>
-  Math.max(0, ...texts.map((text) => text.replaceAll(/[^\u0020-\u00ff]/g, "  ").length));
+  texts.reduce((most, text) => Math.max(most, stringWidth(text)), 0);
 
 /**
- * Columns as kubectl prints them; every line ends in a line break. Within `width` the texts of the last column are
- * wrapped between words, as far as its longest word allows.
+ * Aligns rows as kubectl does, in time linear in their number. Every line ends in a line break. With `width`, the last
+ * column wraps between words, but never becomes narrower than its longest word.
  */
 export const columns = (rows: readonly (readonly string[])[], indent = "", width?: number): string => {
-  const plain = rows.map((row) => row.map((text) => stripVTControlCharacters(text)));
-  const last = (rows[0]?.length ?? 1) - 1;
-  const before = Array.from({ length: last }, (_, at) => widest(plain.map((row) => row[at] ?? "")));
-  const words = plain.flatMap((row) => (row[last] ?? "").split(" "));
-  const room = (width ?? 0) - indent.length - before.reduce((sum, each) => sum + each + 3, 0);
-  const table = new Table({
-    ...(width === undefined
-      ? {}
-      : { wordWrap: true, colWidths: [...before.map(() => null), Math.max(room, widest(words))] }),
-    chars: noLines,
-    style: { "padding-left": 0, "padding-right": 0, head: [], border: [], compact: true },
-  });
-  table.push(...rows.map((row) => [...row]));
-  return table
-    .toString()
-    .split("\n")
-    .map((line) => `${indent}${line.trimEnd()}\n`)
+  const last = rows.reduce((most, row) => Math.max(most, row.length - 1), 0);
+  const widthOf = (column: number, separator: RegExp) =>
+    widest(rows.flatMap((row) => row[column]?.split(separator) ?? []));
+  const widths = Array.from({ length: last }, (_, column) => widthOf(column, /\n/) + gap);
+  const used = widths.reduce((sum, each) => sum + each, indent.length);
+  const room = width === undefined ? undefined : Math.max(width - used, widthOf(last, /\s/));
+  const pad = (text: string, column: number) =>
+    text + " ".repeat(Math.max(0, (widths[column] ?? 0) - stringWidth(text)));
+  return rows
+    .flatMap((row) => {
+      const cells = row.map((text, column) =>
+        (column === last && room !== undefined ? wrapAnsi(text, room) : text).split("\n"),
+      );
+      const height = Math.max(1, ...cells.map((lines) => lines.length));
+      return Array.from({ length: height }, (_, line) =>
+        cells.map((lines, column) => pad(lines[line] ?? "", column)),
+      );
+    })
+    .map((cells) => `${indent}${cells.join("").trimEnd()}\n`)
     .join("");
 };
 
