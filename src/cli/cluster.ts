@@ -1,11 +1,13 @@
 /** Which API server a command talks to, as kubectl would choose it. */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import type { Duplex } from "node:stream";
 import { makeKubeClient } from "../kube/client.ts";
-import { type KubeSource, loadKubeConfig } from "../kube/config.ts";
-import { makePortForward, type PortForward } from "../kube/port-forward.ts";
+import { type Access, type KubeSource, loadKubeConfig } from "../kube/config.ts";
+import type { PodPort } from "../kube/port-forward.ts";
 import { makeTransport } from "../kube/transport.ts";
 import type { KubeClient, Transport } from "../kube/types.ts";
+import type { DevServer } from "../runtime/dev-server.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
 import { notDev, orStartDev, useDev } from "./local.ts";
@@ -25,7 +27,7 @@ export interface ClusterConnection {
   namespace: string;
   /** What a list shows; undefined: every namespace. So it is in `fenceline dev` too, where there is little to see. */
   listed: string | undefined;
-  forward: PortForward;
+  forward: (target: PodPort) => Promise<Duplex>;
   /** It is a `fenceline dev`: there are resources, and no installation. */
   local: boolean;
   close: () => Promise<void>;
@@ -37,7 +39,7 @@ const sourceOf = (
   { kubeconfig, context }: ClusterFlags,
   deps: ClusterDeps,
   otherwise: string,
-): KubeSource & { local?: true } => {
+): KubeSource & { dev?: DevServer } => {
   const { env } = deps;
   if (kubeconfig !== undefined) return { from: "file", path: kubeconfig, context, env };
   const named = (env["KUBECONFIG"] ?? "").split(delimiter).filter((path) => path !== "");
@@ -48,7 +50,7 @@ const sourceOf = (
     return { from: "file", path: there.length > 0 ? there : named.slice(0, 1), context, env };
   }
   const dev = useDev(deps, [context], "--kubeconfig");
-  if (dev !== undefined) return { from: "file", path: dev.kubeconfig, local: true };
+  if (dev !== undefined) return { from: "file", path: dev.kubeconfig, dev };
   const home = join(env["HOME"] ?? "/", ".kube/config");
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = env;
   if (existsSync(home)) return { from: "file", path: home, context, env };
@@ -59,24 +61,35 @@ const sourceOf = (
   );
 };
 
+/** `fenceline dev` has one fixed token. Skipping the client library keeps local commands quick in a checkout. */
+const withDevCredentials = (access: Access, { tokenFile, caFile }: DevServer): Access => {
+  const ca = readFileSync(caFile, "utf8");
+  const credential = {
+    headers: { authorization: `Bearer ${readFileSync(tokenFile, "utf8")}` },
+    tls: { ca },
+    tlsKey: ca,
+  };
+  return { ...access, credentials: { ...access.credentials, current: async () => credential } };
+};
+
 /** `otherwise`: what a command can do without a cluster, for who has none. */
 export const connect = (flags: ClusterFlags, deps: ClusterDeps, otherwise = ""): ClusterConnection => {
   const { clock } = deps;
-  const { local = false, ...source } = sourceOf(flags, deps, otherwise);
-  const access = loadKubeConfig(source, clock);
+  const { dev, ...source } = sourceOf(flags, deps, otherwise);
+  const local = dev !== undefined;
+  const loaded = loadKubeConfig(source, clock);
+  const access = local ? withDevCredentials(loaded, dev) : loaded;
   const transport = makeTransport({ access, clock, userAgent: "fenceline-cli" });
-  const forward = makePortForward(access, transport);
   const namespace = flags.namespace ?? access.namespace ?? "default";
   const everywhere = flags.allNamespaces === true || (local && flags.namespace === undefined);
   return {
     client: makeKubeClient(transport),
     transport,
     namespace,
-    forward,
+    forward: async (target) =>
+      (await import("../kube/port-forward.ts")).forwardPort(access, transport, target),
     listed: everywhere ? undefined : namespace,
     local,
-    close: async () => {
-      await Promise.all([transport.close(), forward.close()]);
-    },
+    close: () => transport.close(),
   };
 };

@@ -75,6 +75,6 @@ export const throughCluster = async (
   return {
     server: `https://${service}.${home}.svc:${port}`,
     ca: authorities.outcome === "found" ? authorities.object.data?.[authorityKey] : undefined,
-    dial: () => forward.open(find),
+    dial: async () => forward(await find()),
   };
 };

@@ -6,7 +6,7 @@ import { stringify } from "yaml";
 import { makeFakeClock } from "../../test/support/clock.ts";
 import { makeCertificate } from "../../test/harness/fault-proxy/certificate.ts";
 import { type KubeSource, loadKubeConfig } from "./config.ts";
-import { fileTrouble } from "./auth/credentials.ts";
+import { withFileError } from "./auth/validate.ts";
 import { KubeError } from "./errors.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kubeconfig-"));
@@ -72,7 +72,7 @@ describe("a kubeconfig that cannot work is one line of error", () => {
   const path = config();
   it.each<[string, KubeSource, RegExp]>([
     ["missing", file(join(folder, "nowhere")), /kubeconfig .*nowhere: there is no such file/],
-    ["a folder", file(folder), /it is a folder/],
+    ["a folder", file(folder), /it is a directory/],
     ["empty", file(write("")), /the file is empty/],
     ["not YAML", file(write("a: [1\nb: 2")), /not YAML: .*line 2/],
     ["a list", file(write("- a")), /cannot be used/],
@@ -166,7 +166,11 @@ describe("a kubeconfig that cannot work is one line of error", () => {
 
   it("not readable", () => {
     const denied = Object.assign(new Error("EACCES: permission denied"), { code: "EACCES" });
-    expect(fileTrouble(denied)).toBe("this user may not read it");
+    expect(() =>
+      withFileError("kubeconfig a", () => {
+        throw denied;
+      }),
+    ).toThrow("kubeconfig a: permission denied");
   });
 
   it("exec that is not there, fails, or prints nonsense is unauthorized", async () => {
@@ -235,6 +239,19 @@ describe("a kubeconfig that works", () => {
     expect((await anonymous.credentials.current()).headers).toEqual({});
   });
 
+  it("uses an OIDC auth provider's token, and names the provider if it has none", async () => {
+    const idToken = [{}, { exp: 2 ** 32 }, {}]
+      .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
+      .join(".");
+    const oidc = (settings: object) =>
+      config({ user: { "auth-provider": { name: "oidc", config: settings } } });
+    const { headers } = await load(oidc({ "id-token": idToken })).credentials.current();
+    expect(headers).toEqual({ authorization: `Bearer ${idToken}` });
+    expect(await complaint(file(oidc({})))).toMatch(
+      /^unauthorized: .*auth-provider failed: it returned no token/,
+    );
+  });
+
   it("asks a plugin again when what it gave has expired", async () => {
     const counter = write("");
     const text = printed("t%s", { expirationTimestamp: "2000-01-01T00:00:00Z" });
@@ -260,11 +277,12 @@ describe("a kubeconfig that works", () => {
     expect((await credentials.current()).tlsKey).not.toBe(first.tlsKey);
   });
 
-  it("says that a certificate has expired when the server refuses it", () => {
+  it("says that a certificate has expired when the server refuses it", async () => {
     const old = makeCertificate({ commonName: "a", validTo: new Date("2025-01-02T00:00:00Z") });
     const access = load(
       config({ user: { "client-certificate-data": base64(old.cert), "client-key-data": base64(old.key) } }),
     );
+    await access.credentials.current();
     expect(access.credentials.complaint()).toMatch(
       /users\[u\]\.user\.client-certificate expired at 2025-01-02/,
     );

@@ -1,9 +1,11 @@
 /**
- * Which API server, and as whom: read from kubeconfig files or from the pod's service account, as the caller says. A
- * kubeconfig means here what it means to kubectl. Nothing is looked up: neither KUBECONFIG nor a file in HOME.
+ * Selects the API server and user from kubeconfig files, as kubectl would, or from the pod's ServiceAccount. The caller
+ * names the source: this module reads neither KUBECONFIG nor HOME.
  */
 import { readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+// Unlike the package root, this module does not load the generated API classes.
+import { type Cluster, newClusters, newUsers, type User } from "@kubernetes/client-node/dist/config_types.js";
 import { parseDocument } from "yaml";
 import type { z } from "zod";
 import {
@@ -15,24 +17,20 @@ import {
   userEntrySchema,
 } from "../api/kubeconfig.ts";
 import type { Clock } from "../runtime/clock.ts";
-import { makeAuthProvider } from "./auth/auth-provider.ts";
 import {
   type Credentials,
   type CredentialSource,
-  type FieldNames,
-  fileTrouble,
   type Headers,
   makeCredentials,
-  type Pem,
 } from "./auth/credentials.ts";
-import { KubeError } from "./errors.ts";
-import { makePlugin, type Plugin } from "./auth/plugin.ts";
+import { makePlugin, type PluginOptions } from "./auth/plugin.ts";
+import { badConfig, type FieldNames, withFileError } from "./auth/validate.ts";
 import { proxyFor } from "./proxy.ts";
 
 export type KubeSource =
   | {
       from: "file";
-      /** Several: of what they name alike, the first has the word. */
+      /** If several files define the same name, the first one wins. */
       path: string | readonly string[];
       /** Default: the current-context. */
       context?: string | undefined;
@@ -62,15 +60,7 @@ export interface Access {
 
 const serviceAccountFolder = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-const bad = (message: string, cause?: unknown) => new KubeError("bad_config", message, { cause });
-
-const read = (path: string): string => {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (error) {
-    throw bad(`kubeconfig ${path}: ${fileTrouble(error)}`, error);
-  }
-};
+const read = (path: string): string => withFileError(`kubeconfig ${path}`, () => readFileSync(path, "utf8"));
 
 /** The first complaint of a schema, with the path to it. */
 const complaint = (error: z.ZodError, prefix: string): string => {
@@ -88,22 +78,20 @@ const complaint = (error: z.ZodError, prefix: string): string => {
 const parseYaml = (path: string, text: string) => {
   const document = parseDocument(text);
   const error = document.errors[0];
-  if (error !== undefined) throw bad(`kubeconfig ${path}: not YAML: ${error.message.split("\n")[0]}`);
+  if (error !== undefined) throw badConfig(`kubeconfig ${path}: not YAML: ${error.message.split("\n")[0]}`);
   const value: unknown = document.toJS();
-  if (value === null) throw bad(`kubeconfig ${path}: the file is empty`);
+  if (value === null) throw badConfig(`kubeconfig ${path}: the file is empty`);
   const parsed = kubeconfigSchema.safeParse(value);
-  if (!parsed.success) throw bad(`kubeconfig ${path}: ${complaint(parsed.error, "")}`);
+  if (!parsed.success) throw badConfig(`kubeconfig ${path}: ${complaint(parsed.error, "")}`);
   return parsed.data;
 };
 
 /** Paths are relative to the file that names them. */
 const beside = (file: string, path: string): string => resolve(dirname(file), path);
 
-/** What stands in the file itself goes before a file that it names. */
-const pemOf = (file: string, data: string | undefined, path: string | undefined): Pem => {
-  if (data !== undefined) return { text: Buffer.from(data, "base64").toString("utf8") };
-  return path === undefined ? undefined : { file: beside(file, path) };
-};
+/** The absolute path of a PEM file, unless inline data overrides it. The library would prefer the file. */
+const pemFile = (file: string, data: string | undefined, path: string | undefined): string | undefined =>
+  data === undefined && path !== undefined ? beside(file, path) : undefined;
 
 const impersonation = (user: KubeconfigUser, field: string): Headers => {
   const { as: name, "as-uid": uid, "as-groups": groups, "as-user-extra": extra } = user;
@@ -118,56 +106,80 @@ const impersonation = (user: KubeconfigUser, field: string): Headers => {
     ),
   };
   if (name !== undefined) return { "impersonate-user": name, ...more };
-  if (Object.keys(more).length > 0) throw bad(`${field} has as-uid, as-groups or as-user-extra without as`);
+  if (Object.keys(more).length > 0)
+    throw badConfig(`${field} has as-uid, as-groups or as-user-extra without as`);
   return {};
 };
 
 const serverUrl = (text: string, what: string): URL => {
   const url = URL.parse(text);
   if (url === null || !["http:", "https:"].includes(url.protocol))
-    throw bad(`${what} is not an address: ${JSON.stringify(text)} should look like https://host:6443`);
+    throw badConfig(`${what} is not an address: ${JSON.stringify(text)} should look like https://host:6443`);
   return url;
 };
 
-/** Who asks, as it is sent to a cluster that is reached over TLS. */
-const identityOf = (
+const anonymous: User = { name: "anonymous" };
+
+const convertUser = (
   path: string,
   field: string,
-  user: KubeconfigUser,
-  plugin: Pick<Parameters<typeof makePlugin>[0], "cluster" | "env" | "clock">,
-): Partial<CredentialSource> => {
-  const { exec, username, password } = user;
-  const provider = user["auth-provider"];
-  const at = (file: string) => beside(path, file);
-  const made = (): Plugin | undefined => {
-    if (exec && provider) throw bad(`${field} has exec and auth-provider: give one of them`);
-    if (provider) return makeAuthProvider(provider, `${field}.auth-provider`);
-    if (!exec) return undefined;
-    const command = exec.command.includes("/") ? at(exec.command) : exec.command;
-    return makePlugin({ ...plugin, exec: { ...exec, command }, field: `${field}.exec` });
+  entry: KubeconfigUser,
+  plugin: Pick<PluginOptions, "cluster" | "env" | "clock">,
+): Pick<CredentialSource, "user" | "tokenFile" | "plugin"> => {
+  const { exec, "auth-provider": provider, as: _, ...rest } = entry;
+  if (exec && provider) throw badConfig(`${field} has exec and auth-provider: give one of them`);
+  // As in kubectl, static credentials take precedence over a plugin or provider.
+  const isStatic = [
+    entry.token,
+    entry.tokenFile,
+    entry.username,
+    entry["client-certificate"],
+    entry["client-certificate-data"],
+  ].some(Boolean);
+  const fields = {
+    ...rest,
+    password: entry.password ?? "",
+    "auth-provider": isStatic ? undefined : provider,
+    "client-certificate": pemFile(path, entry["client-certificate-data"], entry["client-certificate"]),
+    "client-key": pemFile(path, entry["client-key-data"], entry["client-key"]),
   };
-  return {
-    certificate: pemOf(path, user["client-certificate-data"], user["client-certificate"]),
-    key: pemOf(path, user["client-key-data"], user["client-key"]),
-    token: user.token,
-    tokenFile: user.tokenFile && at(user.tokenFile),
-    basic:
-      (username ?? password) === undefined
-        ? undefined
-        : { username: username ?? "", password: password ?? "" },
-    plugin: made(),
-  };
+  const [user = anonymous] = newUsers([{ name: "user", user: fields }]);
+  if (isStatic || !exec) return { user, tokenFile: entry.tokenFile && beside(path, entry.tokenFile) };
+  const command = exec.command.includes("/") ? beside(path, exec.command) : exec.command;
+  return { user, plugin: makePlugin({ ...plugin, exec: { ...exec, command }, field: `${field}.exec` }) };
 };
 
-/** `spec.cluster` for a plugin that wants to know whom it is for. */
-const clusterInfo = (cluster: KubeconfigCluster, ca: Pem): object => {
+const convertCluster = (
+  path: string,
+  entry: KubeconfigCluster,
+  server: URL,
+  proxy: string | undefined,
+): Cluster => {
+  const fields = {
+    ...entry,
+    server: server.href,
+    "certificate-authority": pemFile(
+      path,
+      entry["certificate-authority-data"],
+      entry["certificate-authority"],
+    ),
+    // The library allows plain HTTP only with this flag.
+    "insecure-skip-tls-verify": entry["insecure-skip-tls-verify"] || server.protocol === "http:",
+    // kubectl lets a SOCKS proxy resolve host names, which the library calls socks5h.
+    "proxy-url": proxy?.replace(/^socks5:/, "socks5h:"),
+  };
+  const [cluster] = newClusters([{ name: "cluster", cluster: fields }]) as [Cluster];
+  return cluster;
+};
+
+/** `spec.cluster` for a plugin with `provideClusterInfo`. */
+const clusterInfo = (cluster: KubeconfigCluster, { caData, caFile }: Cluster): object => {
   const config = cluster.extensions.find(({ name }) => name === "client.authentication.k8s.io/exec");
-  const authorities = ca && ("text" in ca ? ca.text : readFileSync(ca.file, "utf8"));
   return {
     server: cluster.server,
     "tls-server-name": cluster["tls-server-name"],
     "insecure-skip-tls-verify": cluster["insecure-skip-tls-verify"] || undefined,
-    "certificate-authority-data": authorities && Buffer.from(authorities).toString("base64"),
+    "certificate-authority-data": caData ?? (caFile && readFileSync(caFile, "base64")),
     "proxy-url": cluster["proxy-url"],
     "disable-compression": cluster["disable-compression"] || undefined,
     config: config?.extension ?? null,
@@ -177,7 +189,7 @@ const clusterInfo = (cluster: KubeconfigCluster, ca: Pem): object => {
 const proxyUrl = (proxy: string | undefined, what: string): string | undefined => {
   if (proxy === undefined || ["http:", "https:", "socks5:"].includes(URL.parse(proxy)?.protocol ?? ""))
     return proxy;
-  throw bad(`${what} is no proxy: ${JSON.stringify(proxy)} should look like http://host:3128`);
+  throw badConfig(`${what} is no proxy: ${JSON.stringify(proxy)} should look like http://host:3128`);
 };
 
 const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): Access => {
@@ -186,7 +198,7 @@ const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): 
   const configs = paths.map((path) => ({ path, ...parseYaml(path, read(path)) }));
   const all = `kubeconfig ${paths.join(":")}`;
   const name = source.context || configs.find((each) => each["current-context"])?.["current-context"];
-  if (name === undefined) throw bad(`${all}: current-context is not set: set it, or name a context`);
+  if (name === undefined) throw badConfig(`${all}: current-context is not set: set it, or name a context`);
 
   const find = <T>(
     list: "contexts" | "clusters" | "users",
@@ -198,11 +210,12 @@ const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): 
       const entry = entries.find((each) => each.name === wanted);
       if (entry === undefined) continue;
       const parsed = schema.safeParse(entry);
-      if (!parsed.success) throw bad(`kubeconfig ${path}: ${complaint(parsed.error, `${list}[${wanted}]`)}`);
+      if (!parsed.success)
+        throw badConfig(`kubeconfig ${path}: ${complaint(parsed.error, `${list}[${wanted}]`)}`);
       return { ...parsed.data, path };
     }
     const known = configs.flatMap((each) => each[list].map((entry) => entry.name)).join(", ") || "none";
-    throw bad(`${all}: ${list} has no ${JSON.stringify(wanted)}${from}; it has: ${known}`);
+    throw badConfig(`${all}: ${list} has no ${JSON.stringify(wanted)}${from}; it has: ${known}`);
   };
   const { context } = find("contexts", name, "", contextEntrySchema);
   const named = `, which context ${JSON.stringify(name)} names`;
@@ -221,25 +234,24 @@ const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): 
     user: userField,
   };
   const server = serverUrl(cluster.server, names.server);
-  const ca = pemOf(path, cluster["certificate-authority-data"], cluster["certificate-authority"]);
-  const plugin = { cluster: () => clusterInfo(cluster, ca), env, clock };
+  const proxy =
+    proxyUrl(cluster["proxy-url"], `${clusterField}.proxy-url`) ??
+    proxyUrl(proxyFor(server, env), "HTTPS_PROXY");
+  const converted = convertCluster(path, cluster, server, proxy);
+  const plugin = { cluster: () => clusterInfo(cluster, converted), env, clock };
   return {
     server,
-    proxy:
-      proxyUrl(cluster["proxy-url"], `${clusterField}.proxy-url`) ??
-      proxyUrl(proxyFor(server, env), "HTTPS_PROXY"),
+    proxy,
     namespace: context.namespace,
     source: `${all}, context ${name}`,
     names,
     credentials: makeCredentials({
-      ca,
-      insecure: cluster["insecure-skip-tls-verify"],
-      serverName: cluster["tls-server-name"],
-      headers: found?.user ? impersonation(found.user, userField) : {},
-      // Nothing that is worth hiding goes over plain http.
+      cluster: converted,
+      impersonation: found?.user ? impersonation(found.user, userField) : {},
+      // As in kubectl, credentials are never sent over plain HTTP.
       ...(found?.user && server.protocol === "https:"
-        ? identityOf(found.path, userField, found.user, plugin)
-        : {}),
+        ? convertUser(found.path, userField, found.user, plugin)
+        : { user: anonymous }),
       names,
       clock,
     }),
@@ -249,15 +261,11 @@ const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): 
 const fromCluster = (source: Extract<KubeSource, { from: "cluster" }>, clock: Clock): Access => {
   const { host, port, folder = serviceAccountFolder } = source;
   const tokenFile = join(folder, "token");
-  let namespace: string;
-  try {
-    namespace = readFileSync(join(folder, "namespace"), "utf8").trim();
-  } catch (error) {
-    throw bad(
-      `service account ${join(folder, "namespace")}: ${fileTrouble(error)}: let the pod mount its service account, or name a kubeconfig`,
-      error,
-    );
-  }
+  const namespaceFile = join(folder, "namespace");
+  const namespace = withFileError(
+    `the pod must mount its token or use a kubeconfig: service account ${namespaceFile}`,
+    () => readFileSync(namespaceFile, "utf8").trim(),
+  );
   const address = `https://${host.includes(":") ? `[${host}]` : host}:${port}`;
   const names: FieldNames = {
     server: "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT",
@@ -275,7 +283,8 @@ const fromCluster = (source: Extract<KubeSource, { from: "cluster" }>, clock: Cl
     source: `service account ${folder}`,
     names,
     credentials: makeCredentials({
-      ca: { file: join(folder, "ca.crt") },
+      cluster: { name: "cluster", server: address, caFile: join(folder, "ca.crt"), skipTLSVerify: false },
+      user: { name: "service-account" },
       tokenFile,
       names,
       clock,

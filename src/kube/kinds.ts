@@ -1,3 +1,13 @@
+import type {
+  V1CertificateSigningRequest,
+  V1ConfigMap,
+  V1Job,
+  V1Lease,
+  V1MutatingWebhookConfiguration,
+  V1Namespace,
+  V1Pod,
+  V1Secret,
+} from "@kubernetes/client-node";
 import type { Definition } from "../api/crd.ts";
 import { fencedResourceDefinition, parseFencedResource } from "../api/fenced-resource.ts";
 import { fencedSequenceDefinition, parseFencedSequence } from "../api/fenced-sequence.ts";
@@ -14,6 +24,7 @@ import {
 import { leaseSchema } from "../api/lease.ts";
 import { apiVersion } from "../api/names.ts";
 import { signingRequestSchema } from "../api/user-token.ts";
+import { subsetOf } from "./model.ts";
 import type { Kind, KubeObject } from "./types.ts";
 
 /** One that is read by `schema`. */
@@ -28,29 +39,45 @@ export const kindOf = <T extends KubeObject>(
   return { group, version, kind, plural, namespaced, parse: (value) => schema.parse(value) };
 };
 
-export const leaseKind = kindOf("coordination.k8s.io/v1", "Lease", "leases", leaseSchema);
+export const leaseKind = kindOf(
+  "coordination.k8s.io/v1",
+  "Lease",
+  "leases",
+  subsetOf<V1Lease>()(leaseSchema),
+);
 /** Read only: almost all of a pod is left out. */
-export const podKind = kindOf("v1", "Pod", "pods", podSchema);
+export const podKind = kindOf("v1", "Pod", "pods", subsetOf<V1Pod>()(podSchema));
 /** The same pods, of which more is read. */
-export const attemptPodKind = kindOf("v1", "Pod", "pods", attemptPodSchema);
-export const jobKind = kindOf("batch/v1", "Job", "jobs", jobSchema);
+export const attemptPodKind = kindOf("v1", "Pod", "pods", subsetOf<V1Pod>()(attemptPodSchema));
+export const jobKind = kindOf("batch/v1", "Job", "jobs", subsetOf<V1Job>()(jobSchema));
 /** Read only. */
-export const namespaceKind = kindOf("v1", "Namespace", "namespaces", namespaceSchema, false);
-export const secretKind = kindOf("v1", "Secret", "secrets", secretSchema);
+export const namespaceKind = kindOf(
+  "v1",
+  "Namespace",
+  "namespaces",
+  subsetOf<V1Namespace>()(namespaceSchema),
+  false,
+);
+export const secretKind = kindOf("v1", "Secret", "secrets", subsetOf<V1Secret>()(secretSchema));
 /** Changed by patch alone: not all of it is read. */
-export const configMapKind = kindOf("v1", "ConfigMap", "configmaps", configMapSchema);
+export const configMapKind = kindOf(
+  "v1",
+  "ConfigMap",
+  "configmaps",
+  subsetOf<V1ConfigMap>()(configMapSchema),
+);
 export const webhookConfigurationKind = kindOf(
   "admissionregistration.k8s.io/v1",
   "MutatingWebhookConfiguration",
   "mutatingwebhookconfigurations",
-  webhookConfigurationSchema,
+  subsetOf<V1MutatingWebhookConfiguration>()(webhookConfigurationSchema),
   false,
 );
 export const signingRequestKind = kindOf(
   "certificates.k8s.io/v1",
   "CertificateSigningRequest",
   "certificatesigningrequests",
-  signingRequestSchema,
+  subsetOf<V1CertificateSigningRequest>()(signingRequestSchema),
   false,
 );
 

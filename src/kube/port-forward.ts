@@ -1,92 +1,53 @@
-/**
- * A connection to a port of a pod through the API server, as `kubectl port-forward` makes one. Each message of the protocol
- * begins with its channel, and the first of each channel holds the port.
- */
-import { Duplex } from "node:stream";
-import { WebSocket } from "undici";
+/** Port forwarding over the WebSocket channels of @kubernetes/client-node, as one duplex stream. */
+import { type Duplex, duplexPair } from "node:stream";
+// The library's PortForward class is a thin wrapper of this handler that adds 5 MB of generated APIs to the bundle.
+import { WebSocketHandler } from "@kubernetes/client-node/dist/web-socket-handler.js";
 import type { Access } from "./config.ts";
 import { answerError, pathOf } from "./http.ts";
 import { podKind } from "./kinds.ts";
-import { makePool } from "./pool.ts";
-import type { HttpRequest, Ref, Transport } from "./types.ts";
-
-const protocol = "v4.channel.k8s.io";
-const dataChannel = Buffer.of(0);
-const connectMs = 10_000;
+import type { HttpRequest, Transport } from "./types.ts";
 
 export interface PodPort {
-  pod: Ref;
+  pod: { namespace: string; name: string };
   port: number;
 }
 
-export interface PortForward {
-  /** To what `find` finds. Rejects as that does, and with a KubeError where the API server says no. */
-  open(find: () => Promise<PodPort>): Promise<Duplex>;
-  close(): Promise<void>;
-}
+const dataChannel = 0;
 
-export const makePortForward = (
+/** The library drops the body of a rejected upgrade. The same request without the upgrade returns the reason. */
+const explainRejection = async (transport: Transport, path: string): Promise<Error> => {
+  const request: HttpRequest = { method: "GET", path, verb: "get", resource: "pods/portforward" };
+  return answerError(request, await transport.request(request), transport);
+};
+
+/**
+ * Connects to a pod's port through the API server. Destroying the stream closes the connection.
+ * @throws KubeError if the API server is unreachable or rejects the request.
+ */
+export const forwardPort = async (
   access: Access,
-  transport: Pick<Transport, "request" | "source">,
-): PortForward => {
-  const pool = makePool(access, connectMs);
-
-  /** A refused upgrade comes without its reason: the same request without it has one. */
-  const refusal = async (path: string): Promise<Error> => {
-    const request: HttpRequest = { method: "GET", path, verb: "get", resource: "pods/portforward" };
-    const answer = await transport.request(request);
-    return answerError(request, answer, transport);
+  transport: Transport,
+  { pod, port }: PodPort,
+): Promise<Duplex> => {
+  const path = `${pathOf(podKind, pod.namespace, pod.name, "portforward")}?ports=${port}`;
+  const [stream, podSide] = duplexPair();
+  const openChannels = new Set<number>();
+  const onMessage = (channel: number, data: Buffer): boolean => {
+    // The first message of each channel holds the port number.
+    if (!openChannels.has(channel)) openChannels.add(channel);
+    else if (channel === dataChannel) podSide.write(data);
+    else stream.destroy(new Error(`port-forward: ${data.toString().trim()}`));
+    return !stream.destroyed;
   };
-
-  const dial = async (path: string): Promise<WebSocket> => {
-    const credential = await access.credentials.current();
-    const { origin, pathname } = access.server;
-    return new WebSocket(`${origin.replace(/^http/, "ws")}${pathname.replace(/\/$/, "")}${path}`, {
-      protocols: protocol,
-      dispatcher: pool.for(credential),
-      headers: Object.entries(credential.headers).flatMap(([name, values]) =>
-        [values].flat().map((value): [string, string] => [name, value]),
-      ),
+  // By default the handler would use this process's standard streams.
+  const streams = { stdin: podSide, stdout: podSide, stderr: podSide };
+  const socket = await new WebSocketHandler(await access.credentials.kubeConfig(), undefined, streams)
+    .connect(path, null, onMessage)
+    .catch(async () => {
+      throw await explainRejection(transport, path);
     });
-  };
-
-  return {
-    async open(find) {
-      const { pod, port } = await find();
-      const path = `${pathOf(podKind, pod.namespace, pod.name, "portforward")}?ports=${port}`;
-      const socket = await dial(path);
-      socket.binaryType = "arraybuffer";
-      const opened = Promise.withResolvers<void>();
-      const stream = new Duplex({
-        read: () => undefined,
-        write(chunk: Buffer, _encoding, done) {
-          socket.send(Buffer.concat([dataChannel, chunk]));
-          done();
-        },
-        destroy(error, done) {
-          socket.close();
-          done(error);
-        },
-      });
-      const begun = new Set<number>();
-      socket.addEventListener("message", ({ data }) => {
-        const message = Buffer.from(data as ArrayBuffer);
-        const [channel = 0] = message;
-        const content = message.subarray(1);
-        if (!begun.has(channel)) begun.add(channel);
-        else if (channel === dataChannel[0]) stream.push(content);
-        else stream.destroy(new Error(`port-forward: ${content.toString("utf8").trim()}`));
-      });
-      socket.addEventListener("open", () => opened.resolve());
-      socket.addEventListener("close", () => {
-        opened.reject(new Error("closed"));
-        stream.push(null);
-      });
-      await opened.promise.catch(async () => {
-        throw await refusal(path);
-      });
-      return stream;
-    },
-    close: () => pool.destroy(),
-  };
+  WebSocketHandler.handleStandardInput(socket, podSide, dataChannel);
+  socket.once("close", () => podSide.end());
+  stream.once("close", () => socket.terminate());
+  return stream;
 };

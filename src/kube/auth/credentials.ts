@@ -1,207 +1,162 @@
 /**
- * Headers and TLS material for the next request.
+ * Headers and TLS options for the next request, as @kubernetes/client-node computes them.
  *
- * Files are looked at (not read) before each request and read again when one of them changed, so that a rotated token
- * or certificate counts from the next request on. What the file says itself goes before a plugin, as with kubectl.
+ * The library rereads every file on each call, so its result is cached until a file or the plugin's credential changes.
+ * A rotated token or certificate applies from the next request.
  */
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
-import { machineAuthorities } from "../../runtime/tls/authorities.ts";
+import type { RequestOptions } from "node:https";
+import type { Cluster, KubeConfig, User } from "@kubernetes/client-node";
+import { messageOf } from "../../core/message.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { KubeError } from "../errors.ts";
 import type { Plugin, PluginCredential } from "./plugin.ts";
-import { messageOf } from "../../core/message.ts";
-
-/** Fields as a message names them. */
-export interface FieldNames {
-  server: string;
-  ca: string;
-  serverName: string;
-  certificate: string;
-  key: string;
-  token: string;
-  user: string;
-}
+import { badConfig, type FieldNames, validateCredential, withFileError } from "./validate.ts";
 
 export type Headers = Record<string, string | string[]>;
 
-export interface Tls {
-  ca?: string | string[] | undefined;
-  cert?: string | undefined;
-  key?: string | undefined;
-  rejectUnauthorized?: boolean | undefined;
-  servername?: string | undefined;
-}
-
 export interface Credential {
   headers: Headers;
-  tls: Tls;
-  /** Equal for equal TLS material: a connection made with other material may not be used again. */
+  tls: {
+    ca?: string | string[] | undefined;
+    cert?: string | undefined;
+    key?: string | undefined;
+    rejectUnauthorized?: boolean | undefined;
+    servername?: string | undefined;
+  };
+  /** Changes with the TLS material. Connections made under another key must not be reused. */
   tlsKey: string;
 }
 
 export interface Credentials {
-  /** Throws a KubeError `bad_config`, or `unauthorized` where a plugin gives none. */
+  /** @throws KubeError `bad_config`, or `unauthorized` if a plugin or auth provider fails. */
   current(): Promise<Credential>;
-  /** The server did not take them: read everything again. */
+  /** The same credentials, for connections that the library opens itself. Throws as {@link current} does. */
+  kubeConfig(): Promise<KubeConfig>;
+  /** Drops everything cached, after a 401. */
   forget(): void;
-  /** What is wrong with them, as far as it can be seen here; for the line that reports a 401. */
+  /** The likely cause of a 401, for its error message. */
   complaint(): string;
 }
 
-/** PEM: the text itself, or the file that holds it. */
-export type Pem = { text: string } | { file: string } | undefined;
-
 export interface CredentialSource {
-  /** Left out: the authorities that this machine trusts. */
-  ca: Pem;
-  /** Any certificate will do. */
-  insecure?: boolean | null | undefined;
-  serverName?: string | undefined;
-  certificate?: Pem;
-  key?: Pem;
-  token?: string | undefined;
-  /** Goes before `token` as long as it can be read. */
+  cluster: Cluster;
+  user: User;
+  /** Overrides the user's token while it is readable. The library ignores this kubeconfig field. */
   tokenFile?: string | undefined;
-  basic?: { username: string; password: string } | undefined;
-  /** Sent with each request, whoever asks. */
-  headers?: Headers;
   plugin?: Plugin | undefined;
+  impersonation?: Headers;
   names: FieldNames;
   clock: Clock;
 }
 
-/** Why a file cannot be read, in words. */
-export const fileTrouble = (error: unknown): string => {
-  const code = error instanceof Error && "code" in error ? error.code : undefined;
-  switch (code) {
-    case "ENOENT":
-      return "there is no such file";
-    case "EACCES":
-      return "this user may not read it";
-    case "EISDIR":
-      return "it is a folder";
-    default:
-      return messageOf(error);
+const base64 = (text: string): string => Buffer.from(text).toString("base64");
+
+/** Changes when a file does. Kubernetes swaps mounted files through a symbolic link, which changes the inode. */
+const fingerprintFiles = ({ cluster, user, tokenFile, names }: CredentialSource): string =>
+  [
+    [names.ca, cluster.caFile],
+    [names.certificate, user.certFile],
+    [names.key, user.keyFile],
+    [names.token, tokenFile],
+  ]
+    .map(([field, path]) => {
+      if (!path) return "";
+      try {
+        const { ino, mtimeMs, size } = withFileError(`${field} names ${path}`, () => statSync(path));
+        return `${ino}:${mtimeMs}:${size}`;
+      } catch (error) {
+        if (path === tokenFile && user.token) return "";
+        throw error;
+      }
+    })
+    .join();
+
+const readToken = ({ user, tokenFile, names }: CredentialSource): string | undefined => {
+  if (tokenFile === undefined) return user.token;
+  const subject = `${names.token} names ${tokenFile}`;
+  try {
+    const token = withFileError(subject, () => readFileSync(tokenFile, "utf8")).trim();
+    if (token === "") throw badConfig(`${subject}: it is empty`);
+    return token;
+  } catch (error) {
+    if (user.token) return user.token;
+    throw error;
   }
 };
 
-const bad = (message: string, cause?: unknown) => new KubeError("bad_config", message, { cause });
+const createConfig = async (
+  source: CredentialSource,
+  issued: PluginCredential | undefined,
+): Promise<KubeConfig> => {
+  const token = issued?.token ?? readToken(source);
+  const user = {
+    ...source.user,
+    ...(token && { token }),
+    ...(issued?.cert && issued.key && { certData: base64(issued.cert), keyData: base64(issued.key) }),
+  };
+  const { KubectlConfig } = await import("./kubectl-config.ts");
+  return new KubectlConfig(source.cluster, user, source.impersonation ?? {});
+};
 
-const read = (pem: Pem): string | undefined => {
-  if (pem === undefined) return undefined;
-  return "text" in pem ? pem.text : readFileSync(pem.file, "utf8");
+const pemText = (pem: unknown): string | undefined => (Buffer.isBuffer(pem) ? pem.toString() : undefined);
+
+const resolveCredential = async (
+  config: KubeConfig,
+  { user, names }: CredentialSource,
+): Promise<Credential> => {
+  const options: Omit<RequestOptions, "headers" | "ca"> & { headers?: Headers; ca?: Buffer | string[] } = {};
+  try {
+    await config.applyToHTTPSOptions(options);
+    if (user.authProvider && !options.headers?.["Authorization"]) throw new Error("it returned no token");
+  } catch (cause) {
+    if (!user.authProvider) throw badConfig(`${names.user}: ${messageOf(cause)}`, cause);
+    throw new KubeError("unauthorized", `${names.user}.auth-provider failed: ${messageOf(cause)}`, { cause });
+  }
+  const { auth, rejectUnauthorized, servername } = options;
+  const { Authorization: authorization = auth && `Basic ${base64(auth)}`, ...headers } =
+    options.headers ?? {};
+  const [ca, cert, key] = [options.ca, options.cert, options.key].map(pemText);
+  const credential = {
+    headers: { ...headers, ...(authorization && { authorization }) },
+    tls: { ca: Array.isArray(options.ca) ? options.ca : ca, cert, key, rejectUnauthorized, servername },
+    tlsKey: [ca, cert, key].join("\n"),
+  };
+  validateCredential(credential, names);
+  return credential;
 };
 
 export const makeCredentials = (source: CredentialSource): Credentials => {
-  const { names, clock, token, tokenFile, basic } = source;
-  const files: [field: string, path: string][] = (
-    [
-      [names.ca, source.ca],
-      [names.certificate, source.certificate],
-      [names.key, source.key],
-    ] as const
-  ).flatMap(([field, pem]) => (pem !== undefined && "file" in pem ? [[field, pem.file]] : []));
-  if (tokenFile !== undefined) files.push([names.token, tokenFile]);
-  const own = [token, tokenFile, basic, source.certificate].some((one) => one !== undefined);
-  const plugin = own ? undefined : source.plugin;
+  const { user, plugin, names, clock } = source;
+  let cached:
+    | { files: string; issued: PluginCredential | undefined; config: KubeConfig; credential: Credential }
+    | undefined;
 
-  /** What shows that a file is another one; a mounted Secret is swapped by a symbolic link, which changes the inode. */
-  const look = (): string =>
-    files
-      .map(([field, path]) => {
-        try {
-          const { ino, mtimeMs, size } = statSync(path);
-          return `${ino}:${mtimeMs}:${size}`;
-        } catch (error) {
-          if (path === tokenFile && token !== undefined) return "none";
-          throw bad(`${field} names ${path}: ${fileTrouble(error)}`, error);
-        }
-      })
-      .join();
-
-  const bearer = (): string | undefined => {
-    if (tokenFile === undefined) return token;
-    try {
-      const text = readFileSync(tokenFile, "utf8").trim();
-      if (text !== "") return text;
-    } catch (error) {
-      if (token === undefined) throw bad(`${names.token} names ${tokenFile}: ${fileTrouble(error)}`, error);
-    }
-    if (token === undefined) throw bad(`${names.token} names ${tokenFile}: it is empty`);
-    return token;
+  const load = async () => {
+    const issued = await plugin?.credential();
+    const files = fingerprintFiles(source);
+    const known = cached?.files === files && cached.issued === issued ? cached : undefined;
+    // An auth provider tracks its token's expiry itself, so it is consulted for every request.
+    if (known !== undefined && !user.authProvider) return known;
+    const config = known?.config ?? (await createConfig(source, issued));
+    cached = { files, issued, config, credential: await resolveCredential(config, source) };
+    return cached;
   };
 
-  const check = ({ ca, cert, key }: Tls) => {
-    const certificate = (field: string, pem: string) => {
-      try {
-        return new X509Certificate(pem);
-      } catch (error) {
-        throw bad(`${field} holds no certificate in PEM form`, error);
-      }
-    };
-    if (typeof ca === "string") certificate(names.ca, ca);
-    if (cert === undefined && key === undefined) return;
-    if (cert === undefined) throw bad(`${names.certificate} is missing: there is a client-key without it`);
-    if (key === undefined) throw bad(`${names.key} is missing: there is a client-certificate without it`);
-    const own = certificate(names.certificate, cert);
-    try {
-      if (own.checkPrivateKey(createPrivateKey(key))) return;
-    } catch (error) {
-      throw bad(`${names.key} holds no private key in PEM form`, error);
-    }
-    throw bad(`${names.key} does not belong to the certificate of client-certificate`);
-  };
-
-  const load = (given: PluginCredential | undefined): Credential => {
-    const bearerToken = given?.token ?? bearer();
-    const authorization =
-      bearerToken !== undefined
-        ? `Bearer ${bearerToken}`
-        : basic && `Basic ${Buffer.from(`${basic.username}:${basic.password}`).toString("base64")}`;
-    const headers = { ...source.headers, ...(authorization === undefined ? {} : { authorization }) };
-    // Anything else would be taken for a second header, or refused without a word of where it came from.
-    if (
-      Object.values(headers)
-        .flat()
-        .some((value) => /[^\t\x20-\x7e]/.test(value))
-    )
-      throw bad(`${names.token} holds characters that no header can carry`);
-    const ca = read(source.ca);
-    const cert = given?.cert ?? read(source.certificate);
-    const key = given?.key ?? read(source.key);
-    const tls: Tls = {
-      ca: ca ?? (source.insecure ? undefined : machineAuthorities()),
-      cert,
-      key,
-      rejectUnauthorized: !source.insecure,
-      servername: source.serverName,
-    };
-    check(tls);
-    return { headers, tls, tlsKey: [ca, cert, key].map((part) => part ?? "").join("\n") };
-  };
-
-  let loaded: { seen: string; given: PluginCredential | undefined; credential: Credential } | undefined;
   return {
-    async current() {
-      const given = await plugin?.credential();
-      const seen = look();
-      if (loaded?.seen !== seen || loaded.given !== given) loaded = { seen, given, credential: load(given) };
-      return loaded.credential;
-    },
+    current: async () => (await load()).credential,
+    kubeConfig: async () => (await load()).config,
     forget() {
-      loaded = undefined;
+      cached = undefined;
       plugin?.forget();
     },
     complaint() {
-      try {
-        const { validToDate } = new X509Certificate(read(source.certificate) ?? "");
-        if (BigInt(validToDate.getTime()) * 1000n < clock.wall())
-          return `${names.certificate} expired at ${validToDate.toISOString()}: get a new one`;
-      } catch {
-        // No certificate to speak of.
-      }
-      return token === undefined && tokenFile === undefined ? `check ${names.user}` : `check ${names.token}`;
+      const cert = cached?.credential.tls.cert;
+      const expiry = cert === undefined ? undefined : new X509Certificate(cert).validToDate;
+      if (expiry !== undefined && BigInt(expiry.getTime()) * 1000n < clock.wall())
+        return `${names.certificate} expired at ${expiry.toISOString()}: get a new one`;
+      return `check ${user.token || source.tokenFile ? names.token : names.user}`;
     },
   };
 };
