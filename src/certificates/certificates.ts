@@ -9,6 +9,7 @@ import { makeReflector } from "../kube/reflector.ts";
 import { watchIn } from "../kube/scoped.ts";
 import type { KubeClient, Transport } from "../kube/types.ts";
 import { type CertificateSource, certificateFiles } from "../runtime/tls/certificate.ts";
+import type { QueueOptions } from "../kube/work-queue.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { makeAuthority } from "./authority.ts";
 import { checkMs } from "./rotation.ts";
@@ -56,6 +57,7 @@ const certificateSecret = (
 
 export const makeCertificates = (
   deps: RuntimeDeps & {
+    metrics?: QueueOptions["metrics"];
     client: KubeClient;
     config: Pick<ControllerConfig, "certificate" | "namespace" | "watchNamespaces">;
     transport: Transport;
@@ -161,7 +163,7 @@ export const makeCertificates = (
     async run(signal) {
       if (secret === undefined) return;
       const webhook = managed === undefined ? undefined : webhookName;
-      const published = makeTrust({ client, webhook, namespaces, clock, random, log });
+      const published = makeTrust({ ...deps, webhook, namespaces });
       trust = published;
       let spread: string | undefined;
       let bundle: string | undefined;

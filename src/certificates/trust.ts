@@ -1,7 +1,7 @@
 /** Publishes the certificates to trust: the API server for the webhook, and the pods of each namespace with FencedResources. */
 import { authorityKey, authorityMap } from "../api/injection.ts";
 import { configMapKind, webhookConfigurationKind } from "../kube/kinds.ts";
-import { makeQueue } from "../kube/work-queue.ts";
+import { makeQueue, type QueueOptions } from "../kube/work-queue.ts";
 import type { KubeClient, WriteResult } from "../kube/types.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 
@@ -20,6 +20,7 @@ const againMs = 600_000;
 
 export const makeTrust = (
   deps: RuntimeDeps & {
+    metrics?: QueueOptions["metrics"];
     client: KubeClient;
     /** The MutatingWebhookConfiguration whose `caBundle` is ours to write; undefined: somebody else's. */
     webhook: string | undefined;
@@ -54,6 +55,7 @@ export const makeTrust = (
 
   const queue = makeQueue({
     name: "trust",
+    metrics: deps.metrics,
     async reconcile(namespace, signal) {
       const wanted = bundle;
       if (wanted === undefined || !namespaces().has(namespace)) {
