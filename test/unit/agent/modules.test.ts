@@ -47,7 +47,7 @@ it("the agent process loads its own few modules, no library, and nothing that sp
   const folders = files.map((url) => /\/src\/(?:([a-z]+)\/)?[^/]+$/.exec(url)?.[1] ?? "");
   expect([...new Set(folders)].toSorted()).toEqual(["", "agent", "api", "core", "holder", "runtime"]);
   const api = files.filter((url) => url.includes("/src/api/")).map((url) => url.split("/").at(-1));
-  expect(new Set(api)).toEqual(new Set(["agent-config.ts", "problem-codes.ts"]));
+  expect(new Set(api)).toEqual(new Set(["agent-config.ts", "headers.ts", "problem-codes.ts"]));
   // What an `import` of Node's own modules brings along: a fetch client, promises of files, a command line editor.
   expect(own.filter((name) => /undici|webcrypto|fs\/promises|readline/.test(name))).toEqual([]);
 }, 30_000);
