@@ -402,7 +402,7 @@ describe("time and distance", () => {
     const scenario = await makeScenario({ durationSeconds: 60 });
     const a = scenario.holder("a");
     await a.token();
-    await scenario.pass(6_000);
+    await scenario.pass(1_000);
     expect(a.holding.view().safeForMs).toBeGreaterThan(50_000);
     const [resource] = scenario.resources;
     if (resource === undefined) throw new Error("no resource");
@@ -410,10 +410,10 @@ describe("time and distance", () => {
     await scenario.apply(resource);
     await scenario.pass(70_000);
     expect((await scenario.lease()).durationSeconds).toBe(3);
-    expect(a.states).toEqual(["held"]);
+    expect(a.states).toEqual(["waiting", "held"]);
     a.link.add({ ...noTrouble, ...cut });
     await scenario.holder("b").token();
-    expect(a.states).toEqual(["held", "uncertain", "lost"]);
+    expect(a.states).toEqual(["waiting", "held", "uncertain", "lost"]);
     expect(scenario.violations()).toEqual([]);
   });
 
@@ -432,7 +432,7 @@ describe("time and distance", () => {
     a.link.add({ ...noTrouble, ...cut });
     expect(a.holding.view().safeForMs).toBeGreaterThan(30_000);
     await scenario.holder("b").token();
-    expect(a.states).toEqual(["held", "uncertain", "lost"]);
+    expect(a.states).toEqual(["waiting", "held", "uncertain", "lost"]);
     expect(scenario.violations()).toEqual([]);
   });
 

@@ -98,6 +98,13 @@ describe("exec that cannot reach anybody", { timeout }, () => {
     ]);
   });
 
+  it("exits 123 with the coordinator's reason when its database is down", async () => {
+    coordinator.on["acquire"] = () => refusal("outcome_unknown");
+    const run = await exec(["--wait", "5"], coordinator.server, fastClock);
+    expect(run.code).toBe(123);
+    expect(lines(run.stderr).at(-1)).toContain("no lease can be granted: outcome_unknown");
+  });
+
   it("nobody there is 123 after a while, and said at once", async () => {
     const { server } = coordinator;
     await coordinator[Symbol.asyncDispose]();
