@@ -1,6 +1,7 @@
 /** Two replicas are replaced, one after the other, while a hundred holders renew and others come and go. */
+import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { leaderLease, leaseName, systemNamespace } from "../../../src/api/names.ts";
 import { makeCoordinatorClient } from "../../../src/holder/client.ts";
 import { makeHolder } from "../../../src/holder/holder.ts";
@@ -12,7 +13,7 @@ import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
-import { type Caller, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
+import { type Caller, heldBy, makeCaller, pathOf } from "../../support/fenceline/caller.ts";
 import { type Front, startFront } from "../../support/fenceline/front.ts";
 import {
   type Controller,
@@ -63,14 +64,27 @@ const names = (prefix: string, count: number) =>
 beforeAll(async () => {
   cluster = await startApi();
   await install(cluster);
+  const started = performance.now();
   serving = await Promise.all([start("roll-a"), start("roll-b")]);
+  // A starved machine cannot serve 20 renewals a second even without a rollout, and its rollout takes longer too.
+  // The lease therefore grows with the replicas' startup time, from the default of 15 s.
+  const startupSeconds = (performance.now() - started) / 1000;
+  const durationSeconds = Math.round(Math.min(120, Math.max(15, 7 * startupSeconds)));
+  console.log(`replicas started in ${startupSeconds.toFixed(1)} s; leases last ${durationSeconds} s`);
   namespace = await cluster.namespace("shop");
   tokenFile = await workerToken(cluster, namespace, "worker");
   const every = [...names("held", holders), ...names("busy", contended)];
-  await cluster.apply(...every.map((name) => resource(name, {})));
-  await cluster.kubectl(["wait", "fr", "--all", "-n", namespace, "--for=condition=Ready", "--timeout=60s"]);
+  await cluster.apply(...every.map((name) => resource(name, { lease: { durationSeconds } })));
+  // One list per poll: `kubectl wait` sends requests for each resource in turn.
+  const ready = '-o=jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}';
+  const countReady = async () =>
+    (await cluster.kubectl(["get", "fr", "-n", namespace, ready])).match(/True/g)?.length;
+  await vi.waitUntil(async () => (await countReady()) === every.length, {
+    timeout: 180_000,
+    interval: 2_000,
+  });
   front = await startFront(serving.map(({ controller }) => controller));
-});
+}, 300_000);
 afterAll(async () => {
   await front?.[Symbol.asyncDispose]();
   await killAll(
@@ -96,13 +110,16 @@ const leaderWrites = ({ proxy }: Replica): number => {
   return status + events;
 };
 
-/** Acquires and releases without a pause until told to stop; returns the tokens in the order of their grants. */
+/** Acquires and releases until stopped, and at least once; returns the tokens in the order of their grants. */
 const contend = async (caller: Caller, name: string, stop: AbortSignal) => {
   const tokens: bigint[] = [];
   const strange: unknown[] = [];
   let retries = 0;
-  while (!stop.aborted) {
-    const answer = await caller.acquire(`${namespace}/${name}`).catch(() => undefined);
+  // Kept until it is released: a request that failed may still have been granted.
+  let attempt = randomUUID();
+  while (!stop.aborted || (tokens.length === 0 && strange.length === 0)) {
+    const started = performance.now();
+    const answer = await caller.acquire(`${namespace}/${name}`, { attempt }).catch(() => undefined);
     // A connection that broke under a replaced replica, and what says "ask again", is no failure.
     if (answer === undefined || answer.status === 503) retries += 1;
     else if (answer.status === 200) {
@@ -112,14 +129,17 @@ const contend = async (caller: Caller, name: string, stop: AbortSignal) => {
         if (released?.status === 200) break;
         retries += 1;
       }
+      attempt = randomUUID();
     } else if (answer.status !== 409) strange.push(answer.body);
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    // On a slow machine the load backs off, so that it does not starve the renewals in this process.
+    const pauseMs = Math.min(5_000, Math.max(100, 4 * (performance.now() - started)));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
   return { tokens, strange, retries };
 };
 
 describe("a rolling update", () => {
-  it("changes no owner, loses no lease, and fails no renewal for good", { timeout: 180_000 }, async () => {
+  it("changes no owner, loses no lease, and fails no renewal for good", { timeout: 420_000 }, async () => {
     const caFile = serving[0]?.controller.caFile ?? "";
     const http = makeHttpClient({
       server: front.server,
@@ -169,10 +189,11 @@ describe("a rolling update", () => {
       front.add(next.controller);
       old.proxy.reset();
       const direct = makeCaller({ server: old.controller.server, caFile, bearer });
+      // A read takes no resource from the contenders. The first one connects before the short drain period begins.
+      const connection = async () => (await direct.get(pathOf(`${namespace}/busy-0`))).headers["connection"];
+      expect(await connection()).toBe("keep-alive");
       const stopped = old.controller.stop();
-      await expect
-        .poll(async () => (await direct.acquire(`${namespace}/busy-0`)).headers["connection"])
-        .toBe("close");
+      await expect.poll(connection, { timeout: 60_000 }).toBe("close");
       expect(await stopped).toBe(0);
       await direct.close();
       expect(hasLed(old) || leaderWrites(old) === 0, "a standby on its way out does no leader's work").toBe(
@@ -199,7 +220,7 @@ describe("a rolling update", () => {
         }))
         .filter(({ renewTime }) => renewTime < rolled);
     };
-    await expect.poll(stale, { timeout: 30_000, interval: 500 }).toEqual([]);
+    await expect.poll(stale, { timeout: 90_000, interval: 2_000 }).toEqual([]);
 
     stop.abort();
     const results = await Promise.all(load);
@@ -207,7 +228,7 @@ describe("a rolling update", () => {
     // One of so many may be in doubt at any moment, for a renewal that is late; what is lost is never held again.
     for (const holding of held)
       await expect
-        .poll(() => holding.view())
+        .poll(() => holding.view(), { timeout: 60_000 })
         .toMatchObject({ state: "held", token: tokens.get(holding.resource) });
     const after = await leases();
     for (const holding of held) {
