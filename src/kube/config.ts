@@ -17,12 +17,7 @@ import {
   userEntrySchema,
 } from "../api/kubeconfig.ts";
 import type { Clock } from "../runtime/clock.ts";
-import {
-  type Credentials,
-  type CredentialSource,
-  type Headers,
-  makeCredentials,
-} from "./auth/credentials.ts";
+import { type Credentials, type KubeAuthSource, type Headers, makeCredentials } from "./auth/credentials.ts";
 import { makePlugin, type PluginOptions } from "./auth/plugin.ts";
 import { badConfig, type FieldNames, withFileError } from "./auth/validate.ts";
 import { proxyFor } from "./proxy.ts";
@@ -125,7 +120,7 @@ const convertUser = (
   field: string,
   entry: KubeconfigUser,
   plugin: Pick<PluginOptions, "cluster" | "env" | "clock">,
-): Pick<CredentialSource, "user" | "tokenFile" | "plugin"> => {
+): Pick<KubeAuthSource, "user" | "tokenFile" | "plugin"> => {
   const { exec, "auth-provider": provider, as: _, ...rest } = entry;
   if (exec && provider) throw badConfig(`${field} has exec and auth-provider: give one of them`);
   // As in kubectl, static credentials take precedence over a plugin or provider.

@@ -40,7 +40,7 @@ export interface Credentials {
   complaint(): string;
 }
 
-export interface CredentialSource {
+export interface KubeAuthSource {
   cluster: Cluster;
   user: User;
   /** Overrides the user's token while it is readable. The library ignores this kubeconfig field. */
@@ -54,7 +54,7 @@ export interface CredentialSource {
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
 /** Changes when a file does. Kubernetes swaps mounted files through a symbolic link, which changes the inode. */
-const fingerprintFiles = ({ cluster, user, tokenFile, names }: CredentialSource): string =>
+const fingerprintFiles = ({ cluster, user, tokenFile, names }: KubeAuthSource): string =>
   [
     [names.ca, cluster.caFile],
     [names.certificate, user.certFile],
@@ -73,7 +73,7 @@ const fingerprintFiles = ({ cluster, user, tokenFile, names }: CredentialSource)
     })
     .join();
 
-const readToken = ({ user, tokenFile, names }: CredentialSource): string | undefined => {
+const readToken = ({ user, tokenFile, names }: KubeAuthSource): string | undefined => {
   if (tokenFile === undefined) return user.token;
   const subject = `${names.token} names ${tokenFile}`;
   try {
@@ -87,7 +87,7 @@ const readToken = ({ user, tokenFile, names }: CredentialSource): string | undef
 };
 
 const createConfig = async (
-  source: CredentialSource,
+  source: KubeAuthSource,
   issued: PluginCredential | undefined,
 ): Promise<KubeConfig> => {
   const token = issued?.token ?? readToken(source);
@@ -104,7 +104,7 @@ const pemText = (pem: unknown): string | undefined => (Buffer.isBuffer(pem) ? pe
 
 const resolveCredential = async (
   config: KubeConfig,
-  { user, names }: CredentialSource,
+  { user, names }: KubeAuthSource,
 ): Promise<Credential> => {
   const options: Omit<RequestOptions, "headers" | "ca"> & { headers?: Headers; ca?: Buffer | string[] } = {};
   try {
@@ -127,7 +127,7 @@ const resolveCredential = async (
   return credential;
 };
 
-export const makeCredentials = (source: CredentialSource): Credentials => {
+export const makeCredentials = (source: KubeAuthSource): Credentials => {
   const { user, plugin, names, clock } = source;
   let cached:
     | { files: string; issued: PluginCredential | undefined; config: KubeConfig; credential: Credential }
