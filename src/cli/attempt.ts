@@ -1,8 +1,8 @@
 /**
- * The attempt at a task that `exec --task` makes: begun once the right is held, ended before it is given back.
+ * The task attempt that `exec --task` runs. It begins after the lease is granted and ends before the lease is released.
  *
- * The command says how far it has come by a POST to `FENCELINE_CHECKPOINT_URL`, with any text as its body: so curl is all
- * that a script needs, and the answer says whether it was kept.
+ * The command saves a checkpoint by POSTing text to `FENCELINE_CHECKPOINT_URL`, so a script needs only curl. The
+ * response status shows whether the checkpoint was stored.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { checkpointMaxBytes } from "../api/agent-config.ts";
@@ -18,11 +18,11 @@ import type { CliDeps } from "./deps.ts";
 import { exitCode, type FailureKind, signalCode } from "./errors.ts";
 
 export interface CommandAttempt {
-  /** For the command. */
+  /** Environment variables to add for the command. */
   env: Record<string, string>;
   /**
-   * Tells the task how the command ended: with its own exit code, or `lost` where it was stopped with the right. Resolves
-   * with the exit code that this comes to.
+   * Reports the outcome to the task: the command's exit code, or `lost` if it was stopped after losing the lease.
+   * Resolves with the exit code for `exec`.
    */
   end(how: number | "lost"): Promise<number>;
 }
@@ -37,7 +37,7 @@ interface AttemptDeps extends Pick<CliDeps, "clock" | "random" | "process"> {
   say: (text: string) => void;
 }
 
-/** Who ends by one of these was asked to, and has not failed. */
+/** Exit codes that mean the command was asked to stop. They do not count as failures. */
 const interrupted = (["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"] as const).map(signalCode);
 
 const stopSignals = ["SIGTERM", "SIGINT"] as const;
@@ -54,7 +54,7 @@ const answer = (response: ServerResponse, status: number, text = ""): void => {
   response.writeHead(status, { "content-type": "text/plain" }).end(text);
 };
 
-/** The attempt, or why the task takes none, which was said. */
+/** Begins an attempt. If none can begin, prints the reason and returns the failure kind or `skipped`. */
 export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | FailureKind | "skipped"> => {
   const { task, tasks, holding, token, say, clock, random, process } = deps;
   const { lost } = holding;
@@ -79,7 +79,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
   const { checkpoint } = begun.value;
   let sequence = checkpoint?.sequence ?? 0;
   const write = async (value: string): Promise<Reply<unknown>> => {
-    // Also after one of which nobody knows whether it was kept.
+    // Never reuse a sequence number: a write with an unknown outcome may have been stored.
     sequence += 1;
     const body = { ...under, sequence, value };
     const kept = await insist(deps, settleMs, () => tasks.checkpoint(task, body, answerMs), lost);
@@ -97,11 +97,11 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
     const value = await readBody(request, checkpointMaxBytes);
     if (value === undefined || Buffer.byteLength(value) > checkpointMaxBytes)
       return answer(response, 413, `a checkpoint is a text of at most ${checkpointMaxBytes} bytes\n`);
-    // As from a variable that is not set: it would wipe out the one that is kept.
+    // An empty body usually comes from an unset shell variable and would overwrite the stored checkpoint.
     if (value === "") return answer(response, 400, "the checkpoint is empty: post a text\n");
-    // The next attempt finds it in its environment.
+    // The next attempt receives the checkpoint in an environment variable, which cannot contain NUL.
     if (value.includes("\0")) return answer(response, 400, "the checkpoint has a NUL in it: post a text\n");
-    // Stands for bytes that are no UTF-8: the next attempt would find others than were posted.
+    // U+FFFD replaces invalid UTF-8, so the next attempt would receive different bytes than were posted.
     if (value.includes("\uFFFD"))
       return answer(response, 400, "the checkpoint is no text in UTF-8: post it as base64\n");
     const kept = await checkpoints.keep(value);
@@ -112,7 +112,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
     void handle(request, response);
   });
 
-  /** Asks for as long as the right is held: who gave it back now would leave the work to be done again. */
+  /** Retries while the lease is held. Releasing it with the outcome unreported would make the work run again. */
   const untilTold = async <T>(ask: () => Promise<Reply<T>>): Promise<Reply<T>> => {
     const interrupted = new AbortController();
     const stop = (): void => interrupted.abort();
@@ -146,7 +146,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
 
     async end(how) {
       for (const signal of stopSignals) process.off(signal, noteInterruption);
-      // What was said before the end is kept before it.
+      // Store pending checkpoints before reporting the outcome.
       await checkpoints.flush();
       await server.close();
       const isMoved = how === "lost" || interrupted.includes(how);

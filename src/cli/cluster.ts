@@ -1,4 +1,4 @@
-/** Which API server a command talks to, as kubectl would choose it. */
+/** Selects the API server for a command, following kubectl's rules. */
 import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import type { Duplex } from "node:stream";
@@ -12,7 +12,7 @@ import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
 import { notDev, orStartDev, useDev } from "./local.ts";
 
-/** Flags of every command on a cluster. */
+/** Flags shared by all commands that access a cluster. */
 export interface ClusterFlags {
   namespace?: string;
   context?: string;
@@ -23,12 +23,12 @@ export interface ClusterFlags {
 export interface ClusterConnection {
   client: KubeClient;
   transport: Transport;
-  /** `-n`, else that of the context, else `default`. */
+  /** From `-n`, then the kubeconfig context, then `default`. */
   namespace: string;
-  /** What a list shows; undefined: every namespace. So it is in `fenceline dev` too, where there is little to see. */
+  /** Namespace to list, or undefined for all. `fenceline dev` has few objects, so it defaults to all. */
   listed: string | undefined;
   forward: (target: PodPort) => Promise<Duplex>;
-  /** It is a `fenceline dev`: there are resources, and no installation. */
+  /** Whether the server is `fenceline dev`, which has resources but no installation. */
   local: boolean;
   close: () => Promise<void>;
 }
@@ -46,7 +46,7 @@ const sourceOf = (
   if (named.length > 0) {
     notDev(deps, "KUBECONFIG");
     const there = named.filter((path) => existsSync(path));
-    // One that is not there is left out beside others, and named where it is the only one.
+    // Missing files are ignored. If all are missing, the first is kept so that the error names it.
     return { from: "file", path: there.length > 0 ? there : named.slice(0, 1), context, env };
   }
   const dev = useDev(deps, [context], "--kubeconfig");
@@ -72,7 +72,7 @@ const withDevCredentials = (access: Access, { tokenFile, caFile }: DevServer): A
   return { ...access, credentials: { ...access.credentials, current: async () => credential } };
 };
 
-/** `otherwise`: what a command can do without a cluster, for who has none. */
+/** @param otherwise Appended to the "no cluster" error to suggest an alternative. */
 export const connect = (flags: ClusterFlags, deps: ClusterDeps, otherwise = ""): ClusterConnection => {
   const { clock } = deps;
   const { dev, ...source } = sourceOf(flags, deps, otherwise);

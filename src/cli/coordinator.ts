@@ -1,4 +1,4 @@
-/** How a command reaches the coordinator, and as whom. */
+/** Connects and authenticates a command to the coordinator. */
 import { readFileSync, statSync } from "node:fs";
 import { audience, gatewayService, systemService } from "../api/names.ts";
 import { peopleText } from "../api/text.ts";
@@ -36,13 +36,18 @@ export interface CoordinatorAccess {
   close(): Promise<void>;
 }
 
-/** Of every decision about somebody else's work. */
+/** Validates `--reason`, which every operator decision requires. */
 export const checkedReason = (reason: string | undefined): string => {
   if (reason !== undefined && peopleText.safeParse(reason).success) return reason;
   throw new CliError("usage", "--reason goes on record: give 1 to 128 printable characters");
 };
 
-/** What was answered about `what`; everything else ends the command, and `look` shows whether it was done. */
+/**
+ * Returns the value of a successful reply.
+ * @param what The object to name in errors.
+ * @param look A command that shows whether a request without a response took effect.
+ * @throws CliError if the request was rejected or got no response.
+ */
 export const valueOf = <T>(reply: Reply<T>, what: string, look: string): T => {
   if (reply.kind === "ok") return reply.value;
   if (reply.kind === "refused")
@@ -53,12 +58,12 @@ export const valueOf = <T>(reply: Reply<T>, what: string, look: string): T => {
   );
 };
 
-/** Lifetime asked for tokens of a service account, in seconds; a new one is fetched when four fifths are over. */
+/** Requested lifetime of ServiceAccount tokens. */
 const tokenSeconds = 3600;
 
 /**
- * Reads a file that a flag names, so that one that cannot be read is reported before anything else. Undefined for a pipe: it can
- * be read once, by who needs it.
+ * Reads a flag's file early, so that an unreadable one is reported first. Returns undefined for a pipe, which can be
+ * read only once and is left for its consumer.
  */
 const readable = (flag: string, path: string): string | undefined => {
   let text: string;
@@ -85,7 +90,7 @@ const checkServer = (flag: string, text: string): void => {
     );
 };
 
-/** Tokens of the service account `namespace/name`, each fetched when the one before is four fifths through its life. */
+/** Supplies tokens for the ServiceAccount `namespace/name`, refreshing each after 80% of its lifetime. */
 export const makeTokens = (client: KubeClient, account: string, clock: Clock): (() => Promise<string>) => {
   const [namespace = "", name = ""] = account.split("/");
   let current: { token: string; until: MonoTime } | undefined;
@@ -105,7 +110,7 @@ export const makeTokens = (client: KubeClient, account: string, clock: Clock): (
   };
 };
 
-/** Of a service account, by a token from the cluster. */
+/** Supplies a ServiceAccount's bearer tokens. The first is requested immediately to report a missing account. */
 const bearerOf = async (
   client: KubeClient,
   account: string,
@@ -142,13 +147,16 @@ export interface ReachOptions {
    * as the kubeconfig's user unless a flag names another identity.
    */
   decides?: boolean;
-  /** The Service that is asked where `--server` names none. */
+  /** The Service to connect to when `--server` is not set. */
   service?: string;
   /** Also connects to the gateway with the same credentials: at this address, or with true, found like the coordinator. */
   gateway?: string | true | undefined;
 }
 
-/** Throws a CliError for flags that cannot work, and a KubeError where no token is to be had. */
+/**
+ * @throws CliError if the flags are invalid.
+ * @throws KubeError if no bearer token can be obtained.
+ */
 export const reach = async (
   given: CoordinatorFlags,
   namespace: string,
@@ -190,7 +198,7 @@ export const reach = async (
   const account = serviceAccount?.includes("/") ? serviceAccount : `${namespace}/${serviceAccount}`;
   if (serviceAccount !== undefined && !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(account))
     throw new CliError("usage", `--service-account ${account} is no name: write namespace/name`);
-  // Beside a worker there is no use for a Kubernetes client.
+  // Loaded lazily: a worker that sets `--server` and `--token-file` needs no Kubernetes client.
   const connection =
     server === undefined || tokenFile === undefined
       ? (await import("./cluster.ts")).connect(flags, deps, ", or the coordinator by --server")

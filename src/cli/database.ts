@@ -1,4 +1,4 @@
-/** The database that a command is about: by a file, or by the environment. */
+/** Selects a command's database from a URL file or the environment. */
 import { readFileSync } from "node:fs";
 import { type Database, openFirst } from "../postgres/database.ts";
 import { type DatabaseAddress, parseDatabaseUrl } from "../postgres/url.ts";
@@ -11,13 +11,13 @@ export interface DatabaseFlags {
   caFile?: string;
 }
 
-/** Where the URL is, if no file is named. Arguments can be read by everybody on the machine. */
+/** Fallback for `--database-url-file`. No flag takes the URL itself, because all local users can read arguments. */
 export const urlVariable = "FENCELINE_DATABASE_URL";
 
-/** Each names a database for psql, so that no URL is needed. */
+/** Any of these environment variables selects a database without a URL, as in psql. */
 const psqlVariables = ["PGSERVICE", "PGHOST", "PGDATABASE"];
 
-/** What names a database, each empty or undefined where it does not. */
+/** The values of all settings that can select a database. Unset ones are empty or undefined. */
 export const namedDatabases = ({ databaseUrlFile }: DatabaseFlags, env: CliDeps["env"]) => [
   databaseUrlFile,
   ...[urlVariable, ...psqlVariables].map((name) => env[name]),
@@ -45,7 +45,7 @@ export const readAddresses = (
     databaseUrlFile === undefined
       ? env[urlVariable] || (psqlVariables.some((name) => env[name]) ? "" : undefined)
       : fileText("--database-url-file", databaseUrlFile);
-  // To psql an empty text is the database of whoever asks; a file is empty because something failed.
+  // psql treats an empty URL as the user's default database, but an empty file is almost certainly a mistake.
   if (databaseUrlFile !== undefined && url?.trim() === "")
     throw new CliError("usage", `--database-url-file ${databaseUrlFile}: it is empty: write the URL there`);
   if (url === undefined)

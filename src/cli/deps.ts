@@ -1,14 +1,14 @@
 import type { Clock, Random } from "../runtime/clock.ts";
 
-/** Where output goes. */
+/** An output stream. */
 export interface Out {
   write(text: string): unknown;
   isTTY?: boolean | undefined;
-  /** Width of the terminal, where it is one. */
+  /** Terminal width, if the stream is a terminal. */
   columns?: number | undefined;
 }
 
-/** Of `fenceline dev`: any free port, and the lease of a cluster. */
+/** Defaults for `fenceline dev`: any free port, and the same lease duration as in a cluster. */
 export const devDefaults = { port: "0", lease: "15" };
 
 /** Flags of `fenceline dev`. */
@@ -25,19 +25,19 @@ export interface DevFlags {
   output?: string;
 }
 
-/** What commands need of the process they run in. */
+/** The subset of Node's `process` that commands use. */
 export interface CliProcess {
   readonly pid: number;
   on(event: NodeJS.Signals, listener: (signal: NodeJS.Signals) => void): unknown;
   off(event: NodeJS.Signals, listener: (signal: NodeJS.Signals) => void): unknown;
-  /** As `process.kill`: a negative `pid` names a process group; throws where there is none. */
+  /** Like `process.kill`: a negative `pid` selects a process group. Throws if the target does not exist. */
   kill(pid: number, signal: NodeJS.Signals | 0): unknown;
 }
 
 export interface CliDeps {
-  /** Without node and script. */
+  /** Arguments after the Node executable and script path. */
   argv: readonly string[];
-  /** Called as `kubectl fence`. */
+  /** Whether the CLI was invoked as `kubectl fence`. */
   plugin: boolean;
   env: Readonly<Record<string, string | undefined>>;
   stdout: Out;
@@ -46,10 +46,10 @@ export interface CliDeps {
   random: Random;
   process: CliProcess;
   version: string;
-  /** Starts the controller, and throws where it cannot even begin. */
+  /** Starts the controller. Rejects if startup fails. */
   controller: (options: { config: string }) => Promise<void>;
-  /** Starts the gateway, and throws where it cannot even begin. */
+  /** Starts the gateway. Rejects if startup fails. */
   gateway: (options: { config: string }) => Promise<void>;
-  /** Starts Fenceline on this machine. */
+  /** Starts the local development server. */
   dev: (flags: DevFlags) => Promise<void>;
 }

@@ -1,16 +1,16 @@
 /**
- * Exit codes, and the one line that goes with each.
+ * CLI errors and their exit codes.
  *
- * | code | of `exec` | means |
+ * | code | for `exec` | meaning |
  * | --- | --- | --- |
- * | 0 | | done |
- * | 1 | 124 | failed, refused |
- * | 2 | 120 | usage: what was typed, or a file that it names |
- * | 3 | 121 | busy |
- * | 4 | 122 | lost |
- * | 5 | | a stale token was refused |
- * | 6 | 123 | unreachable |
- * | 128+n | 128+n | ended by signal n |
+ * | 0 | | success |
+ * | 1 | 124 | failed or rejected |
+ * | 2 | 120 | invalid arguments or input file |
+ * | 3 | 121 | resource busy |
+ * | 4 | 122 | lease lost |
+ * | 5 | | stale token rejected |
+ * | 6 | 123 | server unreachable |
+ * | 128+n | 128+n | terminated by signal n |
  */
 import { constants } from "node:os";
 import { KubeError } from "../kube/errors.ts";
@@ -33,7 +33,7 @@ export const exitCode = (failure: FailureKind, ofExec: boolean): number =>
 
 export const signalCode = (signal: NodeJS.Signals): number => 128 + constants.signals[signal];
 
-/** An end that a person or a script has to act on. */
+/** An expected failure, printed as one line. `failure` determines the exit code. */
 export class CliError extends Error {
   readonly failure: FailureKind;
   constructor(failure: FailureKind, message: string) {
@@ -56,7 +56,7 @@ const ofKube = ({ code }: KubeError): FailureKind => {
   }
 };
 
-/** What ended a command, whatever was thrown. */
+/** Maps any thrown value to a failure kind and message. */
 export const failureOf = (error: unknown): { failure: FailureKind; message: string } => {
   if (error instanceof CliError) return { failure: error.failure, message: error.message };
   if (error instanceof KubeError) return { failure: ofKube(error), message: error.message };

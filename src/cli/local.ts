@@ -1,10 +1,13 @@
-/** Which commands speak to the `fenceline dev` of this machine: those that name nothing else. */
+/** Commands use the local `fenceline dev` unless another target is specified. */
 import { type DevServer, findDev } from "../runtime/dev-server.ts";
 import type { CliDeps } from "./deps.ts";
 
 type DevLookupDeps = Pick<CliDeps, "env" | "stderr">;
 
-/** The one that runs, which is said; `flag` names another one. Undefined where `others` name one, or none runs. */
+/**
+ * Returns the running dev server and prints a notice that `flag` overrides it. Returns undefined if none is running or
+ * any of `others` is set.
+ */
 export const useDev = (
   { env, stderr }: DevLookupDeps,
   others: readonly (string | undefined)[],
@@ -16,11 +19,11 @@ export const useDev = (
   return dev;
 };
 
-/** What a message adds for who names no cluster: nothing where one runs, which other flags have ruled out. */
+/** Suffix for the "no cluster" error. Empty if a dev server is already running, because other flags have ruled it out. */
 export const orStartDev = (env: CliDeps["env"]): string =>
   findDev(env) === undefined ? ", or start fenceline dev" : "";
 
-/** For who forgot that the environment names a cluster. */
+/** Reminds the user that an environment variable overrides the running dev server. */
 export const notDev = ({ env, stderr }: DevLookupDeps, by: string): void => {
   if (findDev(env) !== undefined)
     stderr.write(

@@ -1,11 +1,11 @@
-/** The command line: runs what the arguments name, and says in one line what was wrong. */
+/** CLI entry point: argument parsing, dispatch and error reporting. */
 import { Command, CommanderError } from "commander";
 import { addCommands, type Ended } from "./program.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError, exitCode, failureOf } from "./errors.ts";
 import { printable } from "./output/text.ts";
 
-/** Runs the command that the arguments name. Resolves with the exit code; errors go to stderr in one line. */
+/** Runs the selected command and resolves with its exit code. An error is printed to stderr as one line. */
 export const runCli = async (deps: CliDeps): Promise<number> => {
   const { stdout, stderr } = deps;
   const name = deps.plugin ? "kubectl fence" : "fenceline";
@@ -25,7 +25,7 @@ export const runCli = async (deps: CliDeps): Promise<number> => {
 
   addCommands(program, deps, ended);
 
-  /** The command in which a mistake was made: its help is the one to read. */
+  /** The subcommand that failed to parse, so that the error can refer to its help. */
   let wrong = name;
   const watchMistakes = (command: Command, called: string): void => {
     command.exitOverride((error) => {
@@ -37,7 +37,7 @@ export const runCli = async (deps: CliDeps): Promise<number> => {
   };
   watchMistakes(program, name);
 
-  // The shell adds words of its own, which are no arguments.
+  // Bypass the parser: the shell appends the words being completed, which are not valid arguments.
   if (deps.argv[0] === "complete") {
     stdout.write((await import("./commands/complete.ts")).complete(program, deps.env["COMP_LINE"] ?? ""));
     return 0;
@@ -54,7 +54,7 @@ export const runCli = async (deps: CliDeps): Promise<number> => {
   }
 };
 
-/** Help that was asked for is no error. */
+/** Converts a parser error. Returns undefined for `--help`, which Commander also reports by throwing. */
 const usageError = (error: CommanderError, name: string): CliError | undefined => {
   if (error.exitCode === 0) return undefined;
   const message =

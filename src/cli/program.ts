@@ -1,6 +1,6 @@
 /**
- * Every command with its options. What a command does stands in its own file, which is loaded only for it: an `exec` beside a
- * worker has no use for a Kubernetes client.
+ * Declares every command and its options. Implementations are loaded on demand, so that `exec` in a worker does not
+ * load the Kubernetes client.
  */
 import { type Command, Option } from "commander";
 import { type CliDeps, devDefaults, type DevFlags } from "./deps.ts";
@@ -16,10 +16,10 @@ import type { GuardFlags } from "./commands/guard.ts";
 import type { ReleaseFlags } from "./commands/release.ts";
 import type { DecisionFlags, TaskFlags } from "./commands/tasks.ts";
 
-/** What a command came to. */
+/** The result of a command. */
 export interface Ended {
   code: number;
-  /** Its codes are those of `exec`. */
+  /** Whether failures use the exit codes of `exec` (120 to 124). */
   ofExec: boolean;
 }
 
@@ -59,7 +59,7 @@ const addServers = (program: Command, deps: CliDeps): void => {
     });
 };
 
-/** Fenceline on this machine, and what can be done to it. */
+/** The local development server and its subcommands. */
 const addDev = (program: Command, deps: CliDeps): void => {
   const dev = program
     .command("dev")
@@ -134,7 +134,7 @@ const addExec = (program: Command, deps: CliDeps, ended: Ended): void => {
   coordinatorOptions(execCommand);
 };
 
-/** What a cluster knows of its resources. */
+/** Commands that inspect and manage FencedResources. */
 const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
   program
     .command("get")
@@ -402,7 +402,7 @@ const coordinatorOptions = (
       "authenticate as a ServiceAccount, with a token from the cluster",
     );
 
-/** Without the dashes a flag of the command could be taken for one of ours. */
+/** Requires `--`, because the wrapped command's flags could otherwise be parsed as Fenceline's. */
 const afterDashes = (words: readonly string[], argv: readonly string[]): readonly string[] => {
   const at = argv.indexOf("--");
   if (at !== -1) return argv.slice(at + 1);

@@ -1,7 +1,7 @@
-/** What a shell offers next: `complete -C 'fenceline complete' fenceline` has bash ask for it at each TAB. */
+/** Shell completion. After `complete -C 'fenceline complete' fenceline`, bash runs this on each Tab. */
 import type { Command } from "commander";
 
-/** The commands and flags that may stand at the end of `line`, one a line; none after `--`, where another program begins. */
+/** Lists the commands and flags that complete `line`, one per line. Words after `--` belong to another program. */
 export const complete = (program: Command, line: string): string => {
   const words = line.trimStart().split(/\s+/).slice(1);
   const current = words.pop() ?? "";

@@ -1,8 +1,8 @@
 import { definitionFiles, notice, policyFiles } from "../../manifests/manifests.ts";
 
-/** The definitions as one YAML stream for `kubectl apply -f -`; with `policies` also the admission policies. */
+/** Renders the CRDs, and optionally the admission policies, as one YAML stream for `kubectl apply -f -`. */
 export const crds = (policies: boolean): string =>
   [...definitionFiles(), ...(policies ? policyFiles() : [])]
-    // Where they come from is of no use outside of the repository.
+    // The generated-file notice is only useful inside the repository.
     .map(([, text]) => text.replace(`# ${notice}\n`, ""))
     .join("---\n");

@@ -1,4 +1,4 @@
-/** `fenceline describe`: all that is known of one resource, for a person who wants to know why. */
+/** `fenceline describe`: shows the state, conditions and ownership transfers of one resource. */
 import type { Condition } from "../../api/crd.ts";
 import type { Transfer } from "../../api/fenced-resource.ts";
 import { leaseAnnotations, guaranteeMeaning } from "../../api/names.ts";

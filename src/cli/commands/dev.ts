@@ -1,4 +1,4 @@
-/** `fenceline dev …` beside one that runs: faults, and writes to the scratch boundary. */
+/** Subcommands for a running `fenceline dev`: fault injection and access to the scratch boundary. */
 import { type DevFault, devFaults } from "../../api/dev-faults.ts";
 import { type JsonAnswer, type JsonRequest, makeHttpClient, NoAnswer } from "../../runtime/http/client.ts";
 import { findDev } from "../../runtime/dev-server.ts";
@@ -8,7 +8,7 @@ import { printable } from "../output/text.ts";
 
 const answerMs = 10_000;
 
-/** Where there is a database, nothing stands in for it. */
+/** The scratch boundary exists only when `fenceline dev` runs without a database. */
 const needScratch = ({ env }: CliDeps): void => {
   if (findDev(env)?.databaseUrlFile !== undefined)
     throw new CliError(
@@ -17,7 +17,7 @@ const needScratch = ({ env }: CliDeps): void => {
     );
 };
 
-/** Asks the `fenceline dev` that runs here. */
+/** Sends a request to the local `fenceline dev`. */
 export const ask = async (
   { env, clock }: CliDeps,
   request: Pick<JsonRequest, "method" | "path" | "body" | "headers">,
@@ -39,7 +39,7 @@ export const ask = async (
   }
 };
 
-/** What an answer says that is not the expected one. */
+/** Extracts the error message from an unexpected response. */
 export const detailOf = ({ body, status }: JsonAnswer): string =>
   printable((body as { detail?: string }).detail ?? `status ${status}`);
 

@@ -1,4 +1,4 @@
-/** `fenceline doctor`: whether cluster, installation and resources are as they should be, and what to do where not. */
+/** `fenceline doctor`: checks the cluster, installation and resources, and suggests a fix for each problem. */
 import { KubeError } from "../../kube/errors.ts";
 import { namespaceKind } from "../../kube/kinds.ts";
 import type { KubeClient } from "../../kube/types.ts";
@@ -28,7 +28,10 @@ const shown = {
 
 const width = Math.max(...Object.values(shown).map(({ word }) => word.length)) + 2;
 
-/** A line for each check, by groups; below it what was found, and what to do. Commands are not wrapped: they are copied. */
+/**
+ * Renders the checks by group, each followed by its findings and fixes. Lines are not wrapped, so commands can be
+ * copied.
+ */
 export const reportText = (reports: readonly CheckReport[], paint: Paint): string => {
   const indent = " ".repeat(width + 2);
   return [...Map.groupBy(reports, ({ group }) => group)]
@@ -58,10 +61,10 @@ const secondsOf = (text: string | undefined): number => {
 const isWell = (reports: readonly CheckReport[]): boolean =>
   reports.every(({ result }) => result !== "error");
 
-/** One that is misspelt has nothing in it, and so nothing that is wrong. */
+/** A misspelled namespace has no resources, so every check would wrongly pass. */
 const mustExist = async (client: KubeClient, namespace: string): Promise<void> => {
   const found = await client.get(namespaceKind, { name: namespace }).catch((error: unknown) => {
-    // Who may not look goes on: the checks say what cannot be seen.
+    // Continue without permission to read namespaces: each check reports what it cannot read.
     if (error instanceof KubeError && error.code === "forbidden") return undefined;
     throw error;
   });

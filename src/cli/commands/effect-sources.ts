@@ -15,11 +15,11 @@ import { CliError } from "../errors.ts";
 import { useDev } from "../local.ts";
 import { ask, detailOf } from "./dev.ts";
 
-/** Where effects are looked up. */
+/** Access to the effect records of one ledger. */
 export interface EffectSource {
   list(resource: string | undefined, all: boolean): Promise<EffectRecord[]>;
   find(name: EffectName): Promise<EffectRecord | undefined>;
-  /** False where it is not unknown (any more). */
+  /** Records an operator's decision. Returns false if the effect is not, or is no longer, in state `unknown`. */
   decide(name: EffectName, decision: { state: (typeof outcomes)[number]; reason: string }): Promise<boolean>;
 }
 
@@ -65,7 +65,7 @@ const overHttp = (send: SendJson): Omit<EffectSource, "list"> => ({
   },
 });
 
-/** Those that the `fenceline dev` of this machine has in memory. */
+/** The in-memory ledger of the local `fenceline dev`. */
 const inDev = (deps: CliDeps): EffectSource => ({
   async list(resource, all) {
     const query = new URLSearchParams({

@@ -21,7 +21,7 @@ export interface EffectFlags extends DatabaseFlags, ClusterFlags {
 }
 
 export interface ProbeFlags extends CoordinatorFlags {
-  /** Holds what the service wants to see in the header Authorization. */
+  /** File containing the Authorization header value for the provider. */
   authorizationFile?: string;
 }
 
@@ -40,14 +40,14 @@ const jsonOf = ({ output }: EffectFlags): boolean => {
   return output === "json";
 };
 
-/** `ns/name`, or a name in the namespace that `-n` names. */
+/** Accepts `ns/name`, or a bare name together with `-n`. */
 const resourceOf = (text: string, { namespace }: Pick<EffectFlags, "namespace">): string => {
   const resource = text.includes("/") || namespace === undefined ? text : `${namespace}/${text}`;
   if (/^[^/\s]+\/[^/\s]+$/.test(resource)) return resource;
   throw new CliError("usage", `${printable(text)} is no resource: write namespace/name`);
 };
 
-/** `charge/4711`: an id may have slashes of its own. */
+/** Parses `name/id`, such as `charge/4711`. The ID may contain slashes. */
 const named = (text: string, effect: string, flags: Pick<EffectFlags, "namespace">): EffectName => {
   const resource = resourceOf(text, flags);
   const at = effect.indexOf("/");
@@ -56,7 +56,7 @@ const named = (text: string, effect: string, flags: Pick<EffectFlags, "namespace
   return { resource, name: effect.slice(0, at), id: effect.slice(at + 1) };
 };
 
-/** An effect as a shell takes it: its id may be any text. */
+/** Formats an effect as quoted shell arguments, because its ID can be any text. */
 const wordsOf = ({ resource, name, id }: EffectName): string =>
   [resource, `${name}/${id}`].map((word) => shellWord(printable(word))).join(" ");
 
@@ -69,7 +69,7 @@ const found = async (effects: EffectSource, name: EffectName): Promise<EffectRec
   );
 };
 
-/** A sender that waits for its answer says so again and again: that is no news. */
+/** An in-flight effect's age is measured from its last send, because heartbeats keep updating its change time. */
 const age = ({ state, sends, changedSecondsAgo }: EffectRecord, { clock }: CliDeps): string => {
   const sent = state === "sent" ? timeOf(sends.at(-1)?.at) : undefined;
   return span(sent === undefined ? changedSecondsAgo : secondsBetween(sent, clock.wall()));
@@ -87,7 +87,7 @@ export const list = async (text: string | undefined, flags: EffectFlags, deps: C
   if (json) return void deps.stdout.write(record({ items }, "json"));
   if (items.length === 0) {
     const whose = resource === undefined ? "" : ` for ${printable(resource)}`;
-    // A name that is misspelt has no effects, and nothing to worry about.
+    // A misspelled resource has no effects, which would look reassuring. List the resources that have some.
     const known = [...others].slice(0, 3).map(printable).join(", ");
     return void deps.stdout.write(
       resource !== undefined && known !== "" && !others.has(resource)
@@ -202,7 +202,7 @@ export const reconcile = async (
   });
 };
 
-/** The gateway asks the service, as its profile says. */
+/** Has the gateway query the provider for the effect's outcome, using the probe in its profile. */
 export const probe = async (
   resource: string,
   effect: string,

@@ -31,10 +31,10 @@ import { listInheritedDescriptors } from "../process/descriptors.ts";
 
 export interface ExecFlags extends CoordinatorFlags {
   resource?: string;
-  /** Instead: what it holds is the task's. */
+  /** Alternative to `resource`: acquires the resource of this task. */
   task?: string;
   skipSucceeded?: boolean;
-  /** Seconds; `--no-wait` gives false. Left out: for as long as it takes. */
+  /** Acquisition timeout in seconds. False for `--no-wait`; undefined waits indefinitely. */
   wait?: string | false;
   /** Seconds between SIGTERM and SIGKILL. */
   grace: string;
@@ -43,7 +43,7 @@ export interface ExecFlags extends CoordinatorFlags {
   gateway?: string | true;
 }
 
-/** How long a coordinator that never answered is believed in, in milliseconds. */
+/** How long to retry a coordinator that has never responded. */
 const contactMs = 10_000;
 
 const forwardedSignals = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
@@ -59,7 +59,7 @@ const checkedLabel = (label: string): string => {
   throw new CliError("usage", `--label: give 1 to 128 printable characters`);
 };
 
-/** What `--resource` or `--task` names. */
+/** Validates and returns the value of `--resource` or `--task`. */
 const checkedName = ({ resource, task, skipSucceeded }: ExecFlags): string => {
   const text = resource ?? task;
   if (text === undefined)
@@ -237,9 +237,9 @@ const run = async (
   const isLost = holding.view().state === "lost";
   const released = await holding.release();
   tellRelease(released, token, isLost, say);
-  // What a task took counts, also where the right ended a moment later.
+  // An outcome that the task accepted remains valid even if the lease was lost just afterwards.
   if (code !== undefined) return code;
-  // The end of the right came before the end of the work, and nobody had said so.
+  // The release can reveal a loss of the lease that no renewal had detected yet.
   const goneBefore = released.kind === "gone" && released.reason !== "released";
   return how === "lost" || isLost || goneBefore ? exitCode("lost", true) : how;
 };
@@ -276,7 +276,7 @@ const withoutGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: st
   }
 };
 
-/** Reports what happens while it waits and while it holds, each thing once. */
+/** Prints state changes while waiting for and holding the lease, skipping consecutive duplicates. */
 const narrator = (say: (text: string) => void): ((view: HoldView) => void) => {
   let said = "";
   const once = (text: string): void => {

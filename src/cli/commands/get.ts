@@ -1,4 +1,4 @@
-/** `fenceline get`: a table, or records for scripts. */
+/** `fenceline get`: lists resources as a table, JSON or YAML. */
 import { stringify } from "yaml";
 import type { ResourceName } from "../../kube/leases.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
@@ -22,7 +22,7 @@ export const outputOf = (text: string | undefined): Output | undefined => {
   throw new CliError("usage", `-o ${text}: give ${outputs.join(", ")}`);
 };
 
-/** `namespace/name`, or a name in the namespace of flags and context. */
+/** Parses `namespace/name`, or a bare name in the given default namespace. */
 export const resourceNamed = (text: string, namespace: string): ResourceName => {
   const parts = text.split("/");
   const name = { namespace: parts.length === 2 ? (parts[0] ?? "") : namespace, name: parts.at(-1) ?? "" };
@@ -35,7 +35,7 @@ export const resourceNamed = (text: string, namespace: string): ResourceName => 
   return name;
 };
 
-/** One record as text for scripts: what others wrote into it moves no cursor. */
+/** Serializes a value for scripts, removing terminal control characters from its strings. */
 export const record = (value: unknown, output: "json" | "yaml"): string =>
   output === "json"
     ? `${JSON.stringify(printableDeep(value), undefined, 2)}\n`

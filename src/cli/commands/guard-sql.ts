@@ -1,4 +1,4 @@
-/** An installation as a script that a database administrator reads, and runs with psql. */
+/** Renders the guard installation as a script that a database administrator can review and run with psql. */
 import { installation } from "../../postgres/schema.ts";
 import { configure, guardTable, type TableName, tableText } from "../../postgres/statements/guard.ts";
 
@@ -9,7 +9,7 @@ export interface PlannedGuard {
   advance: "OnGrant" | "OnFirstWrite";
 }
 
-/** As lines of an SQL comment. */
+/** Formats text as an SQL comment. */
 const comment = (text: string): string =>
   text
     .trim()

@@ -1,4 +1,4 @@
-/** `fenceline guard`: the guard in a PostgreSQL database, for whoever looks after that database. */
+/** `fenceline guard`: plans, installs, verifies and removes the guard in a PostgreSQL database. */
 import { parse, resourceText } from "../../api/text.ts";
 import { guardTables, repairAll } from "../../boundary/postgres/install.ts";
 import { type Examination, examine, repairOf } from "../../boundary/postgres/verification.ts";
@@ -20,7 +20,7 @@ import { CliError } from "../errors.ts";
 import { guardSql } from "./guard-sql.ts";
 import { columns, printable } from "../output/text.ts";
 
-/** SQLSTATE where the schema is missing. */
+/** SQLSTATE returned when the `fenceline` schema is not installed. */
 const undefinedTable = "42P01";
 
 export interface GuardFlags extends DatabaseFlags {
@@ -32,7 +32,7 @@ export interface GuardFlags extends DatabaseFlags {
   all?: boolean;
 }
 
-/** Before anything is changed: a misspelt table leaves nothing behind. */
+/** Runs before any change, so that a misspelled table name leaves nothing half done. */
 const mustExist = async (database: Database, tables: readonly TableName[]): Promise<void> => {
   for (const table of tables) {
     const [row] = await database.run(tableExists(table));
@@ -49,7 +49,7 @@ const say = ({ stdout }: CliDeps, text: string): unknown => stdout.write(`${prin
 const part = String.raw`"(?:[^"]|"")+"|[^".\s]+`;
 const tablePattern = new RegExp(`^(?:(${part})\\.)?(${part})$`);
 
-/** A name as SQL reads it: A to Z in lower case unless it is quoted. */
+/** Parses an SQL identifier. A to Z are folded to lower case unless it is quoted. */
 const identifier = (text: string): string =>
   text.startsWith('"')
     ? text.slice(1, -1).replaceAll('""', '"')
@@ -61,7 +61,7 @@ const tablesOf = ({ table = [] }: GuardFlags): TableName[] =>
     if (name === undefined)
       throw new CliError("usage", `--table ${text}: write table or schema.table, as SQL does`);
     const read = { schema: identifier(schema), name: identifier(name) };
-    // The server would cut it, and another name would be guarded than was said.
+    // PostgreSQL would truncate the name, and a different table could be guarded.
     if (Object.values(read).some((one) => Buffer.byteLength(one) > 63))
       throw new CliError("usage", `--table ${text}: PostgreSQL has no names of more than 63 bytes`);
     return read;
@@ -75,7 +75,7 @@ const resourceOf = ({ resource }: GuardFlags): string => {
   return resource;
 };
 
-/** Not refused: a token may come from elsewhere. */
+/** An invalid Kubernetes name is only a warning, because tokens may come from another issuer. */
 const warnOfName = (resource: string, { stderr }: CliDeps): void => {
   if (!parse(resourceText, resource).ok)
     stderr.write(
@@ -94,7 +94,7 @@ const workingOf = ({ mode, advance }: GuardFlags) => ({
   advance: choice("--advance", advance, ["OnGrant", "OnFirstWrite"]),
 });
 
-/** The SQL of an installation, for people to read and to run by hand. Asks no database. */
+/** Prints the installation SQL for review or manual execution, without connecting to a database. */
 export const plan = (flags: GuardFlags, { stdout }: CliDeps): void => {
   const tables = tablesOf(flags);
   const guarded =
@@ -102,7 +102,7 @@ export const plan = (flags: GuardFlags, { stdout }: CliDeps): void => {
   stdout.write(guardSql(guarded));
 };
 
-/** Without tables: the schema, as the store of tokens needs it, and a repair of all that is guarded. */
+/** Without `--table`, installs the schema (which the token store also needs) and repairs all existing guards. */
 export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
   const tables = tablesOf(flags);
   const wanted = { ...workingOf(flags), tables };
@@ -136,7 +136,7 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
 const flag = (name: string, value: string | undefined): string =>
   value === undefined ? "" : ` ${name} ${shellWord(value)}`;
 
-/** As a shell takes it, for the database that was named. */
+/** Builds a shell-quoted `guard install` command for the same database. */
 const installCommand = ({ databaseUrlFile, caFile }: GuardFlags, guarded = ""): string =>
   `fenceline guard install${guarded}${flag("--database-url-file", databaseUrlFile)}${flag("--ca-file", caFile)}`;
 
@@ -144,7 +144,7 @@ type ShownBypass = Pick<Bypass, "door" | "state" | "closeWith">;
 
 const byInstall = ({ closeWith }: ShownBypass): boolean => closeWith === "-- run fenceline guard install";
 
-/** What is open, as SQL that runs as it is printed. */
+/** Renders runnable SQL that closes the given bypasses. */
 const wayBack = (bypasses: readonly ShownBypass[]): string => {
   const reasons = new Map<string, string[]>();
   for (const { door, closeWith } of bypasses) {
@@ -155,12 +155,12 @@ const wayBack = (bypasses: readonly ShownBypass[]): string => {
   return [...reasons].map(([statement, why]) => `${why.join("")}${statement}\n`).join("\n");
 };
 
-/** What `verify` found of one resource. */
+/** The result of `verify` for one resource. */
 interface Report {
   resource: string;
   mode: string;
   advance: string;
-  /** Each table was seen to refuse what it must. */
+  /** Whether every table passed the probe. */
   refuses: boolean;
   probed: Examination["probed"];
   doors: ShownBypass[];
@@ -220,7 +220,7 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
   );
 };
 
-/** Of one resource, else of all that are guarded in the database. Exit code: 1 where a write without the right token can get through. */
+/** Verifies one resource, or all guarded resources. Returns exit code 1 if a write without a valid token can succeed. */
 export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> => {
   const named = flags.resource === undefined ? undefined : resourceOf(flags);
   const tables = tablesOf(flags);
@@ -264,7 +264,7 @@ export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> 
   return reports.every(isFenced) ? 0 : 1;
 };
 
-/** The guard of some tables, or with `--all` everything, marks included. */
+/** Removes the guard from tables. `--all` removes the whole schema, including the high-water marks. */
 export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
   const tables = tablesOf(flags);
   if ((flags.all === true) === tables.length > 0)

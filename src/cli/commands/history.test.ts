@@ -14,7 +14,7 @@ const entry = (holder: string, token: string | null, more: Partial<HistoryEntry>
   ...more,
 });
 
-test("says in words why each one ended, and who has it now", () => {
+test("shows why each lease ended and marks the current holder", () => {
   const entries = [
     entry("e", "5"),
     entry("d", "4", { ended: "Forced", by: "carol: the node\nis gone", refused: 3 }),
@@ -34,14 +34,14 @@ test("says in words why each one ended, and who has it now", () => {
   );
 });
 
-test("the status is newer than the database, except of whose beginning has left it", () => {
+test("prefers status entries to database entries unless the status no longer has the grant", () => {
   const older = [entry("a", "1", { ended: "Released" }), entry("b", "2", { from: "t" }), entry("c", "3")];
   const recent = [entry("b", null, { ended: "Expired" }), entry("c", "3", { refused: 1 }), entry("d", "4")];
   expect(together(older, recent)).toEqual([recent[2], recent[1], older[1], older[0]]);
   expect(together([], recent)).toEqual(recent.toReversed());
 });
 
-test("holders and ends that only the database has appear in order", () => {
+test("keeps holders and end times that only the database has, in order", () => {
   const ended = { until: "t", ended: "Released" };
   const stored = [entry("a", "1", ended), entry("b", "2", ended), entry("c", "3")];
   expect(together(stored, [entry("a", "1"), entry("c", "3")])).toEqual(stored.toReversed());

@@ -1,4 +1,4 @@
-/** `fenceline history`: who held a resource, from when until when, and why it moved. */
+/** `fenceline history`: lists a resource's holders, when they held it and why each lease ended. */
 import { type HistoryEntry, historyOf } from "../../api/history.ts";
 import type { StateAnswer } from "../../api/http.ts";
 import { keyOf } from "../../kube/leases.ts";
@@ -30,7 +30,7 @@ const endText = (
   return now.expired ? "did not renew in time; nobody has followed yet" : "holds it now";
 };
 
-/** So many changes are in the status of a resource. */
+/** Number of ownership transfers kept in a resource's status. */
 const kept = 20;
 
 /**

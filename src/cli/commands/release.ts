@@ -1,4 +1,4 @@
-/** `fenceline release --force`: an operator takes a resource away. */
+/** `fenceline release --force`: revokes a resource's lease from its holder. */
 import { checkedReason, type CoordinatorFlags, reach, valueOf } from "../coordinator.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError } from "../errors.ts";

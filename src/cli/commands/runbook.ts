@@ -1,15 +1,15 @@
-/** `fenceline runbook`: what an alert, a condition or an event is about, whom it hurts and what to do. */
+/** `fenceline runbook`: prints the meaning, impact and fix of an alert, condition or event. */
 import { readFileSync } from "node:fs";
 import { checkList } from "../../api/checks.ts";
 import { alertList } from "../../manifests/alerts.ts";
 import { CliError } from "../errors.ts";
 import { columns } from "../output/text.ts";
 
-/** The build puts the texts in here: see rolldown.config.ts. */
+/** The build inlines the pages here: see rolldown.config.ts. */
 const readPage = (name: string): string =>
   readFileSync(new URL(`../../../docs/runbook/${name}.md`, import.meta.url), "utf8");
 
-/** Links are of use to whoever has the repository: as paths in it. */
+/** Rewrites relative links as paths from the repository root. */
 const pageOf = (alert: string): string => readPage(alert).replaceAll("](../", "](docs/");
 
 const index = (width: number | undefined): string =>
@@ -29,7 +29,7 @@ const index = (width: number | undefined): string =>
     width,
   );
 
-/** `word`: an alert, or a code of `fenceline doctor`; without one, the list of both. */
+/** @param word An alert name or a `fenceline doctor` code. If undefined, returns an index of both. */
 export const runbook = (word: string | undefined, width: number | undefined): string => {
   if (word === undefined) return index(width);
   const check = checkList.find(([code]) => code === word.toUpperCase());

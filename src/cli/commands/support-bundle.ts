@@ -1,8 +1,8 @@
 /**
- * `fenceline support-bundle`: what a bug report needs, as one YAML text that a person reads before sending it.
+ * `fenceline support-bundle`: prints diagnostics for a bug report as one YAML document, for review before sharing.
  *
- * What is there to hold secrets is not read: Secrets, environment, arguments, labels and annotations of others, templates
- * of Jobs. Whatever people and programs wrote is cleaned as log lines are.
+ * Places that commonly hold secrets are omitted: Secrets, container environments and arguments, third-party labels and
+ * annotations, and Job templates. All other text is redacted in the same way as log lines.
  */
 import { parse, stringify } from "yaml";
 import { z } from "zod";
@@ -28,7 +28,7 @@ import { type Cluster, configName, makeCluster } from "../doctor/cluster.ts";
 import { readPages } from "../output/show.ts";
 import { printable } from "../output/text.ts";
 
-/** Of each container, from its end. */
+/** Limits on the log tail collected from each container. */
 const logLines = 5_000;
 const logBytes = 2_000_000;
 
@@ -100,7 +100,7 @@ const shownMeta = ({ labels, annotations, ownerReferences: _ownerReferences, ...
 const shown = <T extends KubeObject>(objects: readonly T[]) =>
   objects.map((object) => ({ ...object, metadata: shownMeta(object.metadata) }));
 
-/** A line of our log is JSON, and its fields are cleaned by their names. */
+/** Fenceline logs JSON, so parsing a line allows redaction by field name. */
 const cleanLine = (line: string): string => {
   try {
     return JSON.stringify(cleanDeep(JSON.parse(line)));
@@ -109,7 +109,7 @@ const cleanLine = (line: string): string => {
   }
 };
 
-/** What is looked at, each by itself: what cannot be read leaves the others as they are. */
+/** Collects each section independently, so that one failed read does not affect the others. */
 const collect = async (
   cluster: Cluster,
   { transport, local }: ReturnType<typeof connect>,
@@ -131,7 +131,7 @@ const collect = async (
     const request = { method: "GET", path, verb: "get", resource } as const;
     const answer = await transport.request(request);
     if (answer.status !== 200) throw answerError(request, answer, transport);
-    // As a whole first: a key has many lines.
+    // Redact the whole text first, because a PEM key spans several lines.
     return String(cleanDeep(answer.body.trimEnd())).split("\n").map(cleanLine).map(printable).join("\n");
   };
 

@@ -1,4 +1,4 @@
-/** `fenceline tasks`: where a task stands, what each attempt at it came to, and what an operator decides. */
+/** `fenceline tasks`: inspects tasks and their attempts, and retries, cancels or reconciles them. */
 import { splitCode } from "../../api/checks.ts";
 import type { FencedTask, FencedTaskStatus } from "../../api/fenced-task.ts";
 import { taskLabel } from "../../api/names.ts";
@@ -37,7 +37,7 @@ const meaning: Record<TaskState, string> = {
   NeedsReconciliation: "nobody knows what became of some of the work: somebody must look",
 };
 
-/** Of a task that nobody has touched yet. */
+/** Shown for a task that has no status yet. */
 const untouched: FencedTaskStatus = {
   state: "Pending",
   reason: "Created",
@@ -67,7 +67,7 @@ const shownState = (state: TaskState, paint: Paint): string => {
 
 type Attempt = FencedTaskStatus["attempts"][number];
 
-/** An attempt without a Job is known by whoever made it. */
+/** Prefers the owner's name, which is the only readable name of an attempt without a Job. */
 const who = ({ attemptId, ownerName }: Attempt): string => printable(ownerName ?? attemptId);
 
 export const list = async (flags: TaskFlags, deps: CliDeps): Promise<void> => {
@@ -115,11 +115,11 @@ export const list = async (flags: TaskFlags, deps: CliDeps): Promise<void> => {
   }
 };
 
-/** Whoever made it without a Job gave it no name but its UUID. */
+/** The attempt's Job name. Empty for an attempt without a Job, whose ID is just the holder's UUID. */
 const jobOf = ({ attemptId, ownerId }: Attempt): string =>
   ownerId?.endsWith(`/${attemptId}`) === true ? "" : printable(attemptId);
 
-/** Columns without a text are left out. */
+/** Omits columns that are empty in every row. */
 const attemptRows = (attempts: readonly Attempt[], now: WallTime): string[][] => {
   const rows = attempts
     .toReversed()
@@ -139,18 +139,18 @@ const attemptRows = (attempts: readonly Attempt[], now: WallTime): string[][] =>
   ].map((row) => row.filter((_, at) => rows.some((one) => one[at] !== "")));
 };
 
-/** What to type next, where a person has to decide: each line is one command, to be copied. */
+/** Suggests commands for a task that needs an operator's decision, one per line for copying. */
 const nextCommands = ({ task, resource, state, reason }: ReturnType<typeof recordOf>): string => {
   const retry = `fenceline tasks retry ${task} --reason "..."\n`;
   if (state === "Failed") return `\nthen: ${retry}`;
   if (state !== "NeedsReconciliation") return "";
-  // An attempt that begins before these are decided brings the task back to where it is.
+  // Resolve unknown effects first, or the next attempt returns the task to NeedsReconciliation.
   const look = reason === "EffectUnknown" ? `then: fenceline effects list ${resource}\n` : "";
   const end = (outcome: string) => `fenceline tasks reconcile ${task} --outcome ${outcome} --reason "..."\n`;
   return `\n${look}then: ${end("Succeeded")}or:   ${end("Failed")}or:   ${retry}`;
 };
 
-/** Who holds the resource of the task now, and until when: the status is not written with each renewal. */
+/** Reads the current holder and expiry from the Lease, because renewals do not update the task's status. */
 const heldNow = async (client: KubeClient, resource: ResourceName, now: () => WallTime): Promise<string> => {
   try {
     const one = await readOne(client, resource, now);

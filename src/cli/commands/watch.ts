@@ -1,4 +1,4 @@
-/** `fenceline watch`: a line whenever a resource changes hands or condition. Renewals are no news. */
+/** `fenceline watch`: prints a line for each ownership transfer or condition change, but not for renewals. */
 import type { FencedResource } from "../../api/fenced-resource.ts";
 import type { LeaseObject } from "../../api/lease.ts";
 import { leaseName, resourceLabel } from "../../api/names.ts";
@@ -15,16 +15,16 @@ import { type GetFlags, outputOf, resourceNamed } from "./get.ts";
 import { cells, heads, readAll, readOne, resourceView, type ResourceView } from "../output/show.ts";
 import { printable, printableDeep } from "../output/text.ts";
 
-/** Makes every age the same. */
+/** A fixed time, so that rows can be compared regardless of their AGE column. */
 const ageless = wallTime(0n);
 
 interface Printer {
-  /** Prints a state, unless it is the one printed last. */
+  /** Prints a resource's state if it changed since it was last printed. */
   print(one: ResourceView): void;
   gone(resource: ResourceName): void;
 }
 
-/** Rows whose columns keep their place while they come one by one. */
+/** Streams rows, remembering column widths to keep them aligned. */
 const makePrinter = (
   { stdout, clock }: CliDeps,
   flags: { json: boolean; wide: boolean },
@@ -60,7 +60,7 @@ const makePrinter = (
     print(one) {
       const { state } = one;
       const { updated: _, leaseExpiry: __, ...news } = state;
-      // A row that reads as the one before it, but for its age, is no news.
+      // Skip a row that differs from the previous one only in age.
       const now = JSON.stringify(flags.json ? news : cells(one, { ...options(), now: ageless }));
       if (printed.get(state.resource) === now) return;
       printed.set(state.resource, now);
@@ -90,7 +90,7 @@ export const watch = async (text: string | undefined, flags: GetFlags, deps: Cli
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, ended.resolve);
   const stop = new AbortController();
   try {
-    // The first read reports in one line what a watch would only try again.
+    // Read once first, so that an error ends the command. A watch would retry it forever.
     const first =
       one === undefined ? await readAll(client, namespace, now) : [await readOne(client, one, now)];
     const printer = makePrinter(deps, { json: output === "json", wide: output === "wide" }, first);
@@ -104,7 +104,7 @@ export const watch = async (text: string | undefined, flags: GetFlags, deps: Cli
       onInterrupted: (reason: string) =>
         void stderr.write(`fenceline: the watch broke off, trying again: ${printable(reason)}\n`),
     };
-    // Half of what there is would look like a change.
+    // Print nothing until both caches have synced: partial state would look like a change.
     let level = false;
     const look = (resource: FencedResource | undefined): void => {
       if (!level || resource === undefined) return;

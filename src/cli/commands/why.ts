@@ -1,15 +1,15 @@
 /**
- * `fenceline why`: who has a resource, and what has to happen before the next one is granted it.
+ * `fenceline why`: explains who holds a resource and when it can be granted next.
  *
- * | resource | the next one is granted it |
+ * | resource | next grant |
  * | --- | --- |
- * | not ready, suspended | after what its condition asks for |
- * | held | when the holder gives it back, or stops renewing and the lease runs out |
- * | held, and the lease ran out | at once, after `lockDelaySeconds` |
- * | free, taken away by force or its Lease deleted | one duration and `lockDelaySeconds` later |
- * | free | at once |
+ * | not ready, or suspended | after the problem in its condition is fixed |
+ * | held | when the holder releases it, or stops renewing and the lease expires |
+ * | held, lease expired | `lockDelaySeconds` after the expiry |
+ * | free after a force-release or Lease deletion | after one lease duration plus `lockDelaySeconds` |
+ * | free | immediately |
  *
- * Behind a `Fenced` boundary there is no delay. Times are those of the Lease: they are for people, a coordinator counts by
+ * A `Fenced` boundary removes the delays. The times come from the Lease and are only informational: a coordinator uses
  * its own clock.
  */
 import { splitCode } from "../../api/checks.ts";
@@ -43,7 +43,7 @@ const whoHas = ({ state }: ResourceView, now: WallTime): string => {
   return `${name} had ${resource} under token ${highestToken}${from}; its lease ran out${ran}, and nobody has taken it yet.`;
 };
 
-/** By name, as far as replicas name them: each the first of its own. Who is refused asks again and is not counted. */
+/** Describes the waiters. Each replica reports only its first few names. Rejected clients that retry are not counted. */
 const whoWaits = (one: ResourceView): string | undefined => {
   const { resource, state } = one;
   const { waiters } = state;
@@ -55,7 +55,7 @@ const whoWaits = (one: ResourceView): string | undefined => {
   return `${new Intl.ListFormat("en").format(all)} ${all.length === 1 ? "waits" : "wait"} for it.`;
 };
 
-/** What keeps everybody new from it, with its remedy; undefined where nothing does. */
+/** Why new grants are blocked and how to fix it, or undefined if they are not. */
 const obstacle = ({ resource, state }: ResourceView): string | undefined => {
   const ready = resource.status?.conditions?.find(({ type }) => type === "Ready");
   if (ready === undefined)
@@ -65,7 +65,7 @@ const obstacle = ({ resource, state }: ResourceView): string | undefined => {
   return state.suspended ? "it is suspended: set spec.suspend to false" : undefined;
 };
 
-/** Seconds until it may be taken, by the times in the Lease; 0: now. */
+/** Seconds until the resource can be granted, according to the Lease's timestamps. */
 const secondsLeft = ({ resource, lease, state }: ResourceView, now: WallTime): number => {
   const { durationSeconds, lockDelaySeconds } = resource.spec.lease;
   const isFenced = state.guarantee === "Fenced";
@@ -98,7 +98,7 @@ const whatNext = (one: ResourceView, now: WallTime): string => {
     : `The next one is granted it ${soon}: work of the last holder may still run.`;
 };
 
-/** The paragraph, made of what `get` reads. */
+/** Builds the explanation from the same objects that `get` reads. */
 export const explain = (one: ResourceView, now: WallTime, pod?: string): string =>
   printable([whoHas(one, now), pod, whoWaits(one), whatNext(one, now)].filter(Boolean).join(" "));
 

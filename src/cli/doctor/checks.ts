@@ -1,4 +1,4 @@
-/** The checks: what each one reads, handed to its judgement. */
+/** Runs the doctor checks. Each reads cluster state and passes it to a pure evaluation function. */
 import { type CheckCode, checkList } from "../../api/checks.ts";
 import { group, systemAccount, systemService } from "../../api/names.ts";
 import { KubeError } from "../../kube/errors.ts";
@@ -66,7 +66,7 @@ const specs = async <T extends KubeObject & { spec: object }>(
     ]),
   );
 
-/** Those of `rights` that the account has not. */
+/** Returns the given permissions that the account lacks. */
 const missing = async (
   cluster: Cluster,
   account: string | undefined,
@@ -189,7 +189,7 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
     const installation = await cluster.installation();
     const [own, account] = scope.worker?.split("/") ?? [];
     const resources = (await cluster.resources()).map(({ metadata }) => metadata);
-    // One of each namespace. Before the first resource is made any namespace will do that is served.
+    // Test one resource per namespace. If there are no resources yet, any watched namespace works.
     const names = new Map(resources.map(({ namespace, name }) => [namespace, name]));
     const places = own === undefined ? [...names.keys()] : [own];
     if (places.length === 0) places.push(cluster.namespace ?? installation.served[0] ?? "default");
@@ -200,7 +200,7 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
           throw new CannotLook(`you may not create pods in ${namespace}`);
         const refusal = await cluster.refusalOfPod(namespace, names.get(namespace) ?? "any", account);
         const found = judgeTrialPod(namespace, refusal, installation);
-        // It is wrong with the installation, and so for all.
+        // The fault is in the installation, so other namespaces would report the same.
         if (found.length > 0) return found;
       } catch (failure) {
         if (!(failure instanceof CannotLook)) throw failure;
@@ -228,7 +228,7 @@ export interface CheckReport {
   code: CheckCode;
   group: string;
   title: string;
-  /** `unknown`: it could not be looked at, and `reason` says why. */
+  /** `unknown` means that the check could not run; `reason` explains why. */
   result: "ok" | "warning" | "error" | "unknown";
   reason?: string;
   findings: (CheckFinding & { accepted?: true })[];
@@ -252,15 +252,15 @@ const withAcceptance = async (
 };
 
 export interface Scope {
-  /** Of this command. */
+  /** The CLI's version. */
   version: string;
-  /** Only what an installation needs beforehand. */
+  /** Check only installation prerequisites (`--pre`). */
   before: boolean;
   /** `namespace/serviceaccount` of a worker. */
   worker: string | undefined;
-  /** Of the database that was named, where one was. */
+  /** Reads the database roles of the guarded tables. Set only if a database was specified. */
   logins?: (() => Promise<readonly TableLogins[]>) | undefined;
-  /** An API server in memory has resources, and no installation. */
+  /** Whether the target is `fenceline dev`, which has resources but no installation. */
   local: boolean;
 }
 
@@ -288,7 +288,7 @@ export const diagnose = async (cluster: Cluster, scope: Scope): Promise<CheckRep
   };
   const [first, ...others] = checkList.filter((check) => isAsked(check, scope));
   const reached = first === undefined ? [] : [await look(first)];
-  // Without an API server that we can work with, nobody can say anything about the others.
+  // All other checks need a reachable API server of a supported version.
   if (reached.some(({ result }) => result === "error")) return reached;
   return [...reached, ...(await Promise.all(others.map(look)))];
 };

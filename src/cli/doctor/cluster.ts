@@ -1,4 +1,4 @@
-/** What the checks read. Each thing is read once, whoever asks for it; nothing is written. */
+/** Read-only cluster access for the doctor checks. Results that several checks need are cached. */
 import { parse } from "yaml";
 import { z } from "zod";
 import type { FencedResource } from "../../api/fenced-resource.ts";
@@ -80,7 +80,7 @@ export const endpointSliceKind = kindOf(
   }),
 );
 
-/** A Lease, and who wrote what of it; `time` is that of the API server. */
+/** A Lease with its `managedFields`, whose `time` comes from the API server's clock. */
 const writtenLeaseSchema = leaseSchema.extend({
   metadata: objectMetaSchema.extend({
     managedFields: z
@@ -94,36 +94,36 @@ const writtenLeaseSchema = leaseSchema.extend({
       .default([]),
   }),
 });
-/** Where each node renews a Lease. */
+/** Namespace of the node heartbeat Leases. */
 export const nodeNamespace = "kube-node-lease";
 export type WrittenLease = z.infer<typeof writtenLeaseSchema>;
 const writtenLeaseKind = kindOf("coordination.k8s.io/v1", "Lease", "leases", writtenLeaseSchema);
 
-/** The installation as it was made. */
+/** Settings of the Fenceline installation found in the cluster. */
 export interface Installation {
   namespace: string;
-  /** Puts back whatever is missing of it. */
+  /** Command or instruction that restores the installation's missing objects. */
   restore: string;
-  /** Namespaces that are served; none named: all. */
+  /** Watched namespaces. Empty means all. */
   served: readonly string[];
-  /** Whether it makes Jobs for FencedTasks. */
+  /** Whether the controller creates Jobs for FencedTasks. */
   tasks: boolean;
-  /** As its Service says; undefined where it does not. */
+  /** From the Service's version label, if it has one. */
   version?: string | undefined;
-  /** Where agents' images come from, without tag and digest; undefined where nobody said. */
+  /** The agent image without its tag or digest, if one is configured. */
   agentRepository: string | undefined;
 }
 
 export interface Permission {
   verb: string;
   group: string;
-  /** With its subresource, as in `leases/status`. */
+  /** Includes any subresource, as in `leases/status`. */
   resource: string;
   namespace?: string | undefined;
   name?: string | undefined;
 }
 
-/** A pod with an agent that asks for little, and may run where Pod Security is restricted. */
+/** A small pod that requests agent injection and meets the restricted Pod Security Standard. */
 const trialPod = (resource: string, serviceAccountName: string | undefined) => ({
   apiVersion: "v1",
   kind: "Pod",
@@ -149,7 +149,7 @@ const trialPod = (resource: string, serviceAccountName: string | undefined) => (
 export interface ClusterOptions {
   client: KubeClient;
   transport: Transport;
-  /** Resources of this namespace alone; undefined: of all. */
+  /** Namespace whose resources are checked, or undefined for all. */
   namespace: string | undefined;
   now: () => WallTime;
 }
@@ -165,14 +165,14 @@ export const configName = "fenceline-config";
 
 const versionSchema = z.object({ gitVersion: z.string() });
 
-/** What is read of the controller's configuration, also of another version's. */
+/** The controller settings that checks need. Other fields are ignored, so other versions' configurations parse too. */
 const configSchema = z.object({
   watchNamespaces: z.array(z.string()).default([]),
   tasks: z.boolean().default(true),
   injection: z.object({ image: z.string() }).optional(),
 });
 
-/** By what an object of the installation says of who made it. */
+/** Chooses how to restore the installation from the Helm metadata on one of its objects. */
 export const restoreBy = (
   { labels, annotations }: Pick<ObjectMeta, "labels" | "annotations">,
   namespace: string,
@@ -184,7 +184,7 @@ export const restoreBy = (
     : "kubectl apply --server-side --force-conflicts -f deploy/install.yaml";
 };
 
-/** So many questions about rights at a time: each of them may take a connection of its own. */
+/** Maximum number of concurrent access reviews. Each may open its own connection. */
 const questionsMost = 8;
 
 export const makeCluster = ({ client, transport, namespace, now }: ClusterOptions) => {
@@ -206,7 +206,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
       };
     }),
 
-    /** Found by its Service, wherever it is; else where it is by default. */
+    /** Locates the installation by its Service, falling back to the default installation namespace. */
     installation: once(async (): Promise<Installation> => {
       const { items } = await client.list(serviceKind, { labelSelector: "app.kubernetes.io/name=fenceline" });
       const service = items.find(({ metadata }) => metadata.name === systemService);
@@ -230,7 +230,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
     nodeLeases: (): Promise<WrittenLease[]> =>
       readPages(client, writtenLeaseKind, { namespace: nodeNamespace }),
 
-    /** What the API server says against a pod with an agent there, made by a dry run; undefined: nothing. */
+    /** Creates an injected pod as a dry run. Returns the API server's error, or undefined if the pod is admitted. */
     async refusalOfPod(namespace: string, resource: string, account?: string): Promise<string | undefined> {
       try {
         await client.post(`${pathOf(podKind, namespace)}?dryRun=All`, trialPod(resource, account));
@@ -241,7 +241,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
       }
     },
 
-    /** Whether a service account may do it; without one, whether you may. */
+    /** Checks a permission for a ServiceAccount, or for the current user if `account` is undefined. */
     async may(account: string | undefined, { resource: path, ...right }: Permission): Promise<boolean> {
       const [resource, subresource] = path.split("/");
       const resourceAttributes = { ...right, resource, subresource };

@@ -1,15 +1,15 @@
-/** What a check found that is not as it should be. None: all is well. */
+/** A problem found by a check. A check without findings has passed. */
 export interface CheckFinding {
   result: "warning" | "error";
-  /** The FencedResource or FencedTask it is about, as namespace/name: its annotation may accept a warning. */
+  /** The affected FencedResource or FencedTask, as namespace/name. Its annotation can accept a warning. */
   resource?: string;
   task?: string;
   message: string;
-  /** What to type next, or to do. */
+  /** Suggested command or action. */
   hint: string;
 }
 
-/** Thrown by a check that can say nothing, with the reason. */
+/** Thrown when a check cannot determine a result. The message gives the reason. */
 export class CannotLook extends Error {}
 
 export const error = (message: string, hint: string, resource?: string): CheckFinding => ({

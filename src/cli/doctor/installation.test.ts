@@ -47,7 +47,7 @@ it.each([
 const specOf = (object: JsonSchema) => object["spec"] as JsonSchema;
 const nameOf = (object: JsonSchema) => (object["metadata"] as { name: string }).name;
 
-it("a definition without a field that this version knows drops what is written there", () => {
+it("reports an outdated CRD that would prune a field", () => {
   const found = () =>
     new Map(
       definitions
@@ -65,7 +65,7 @@ it("a definition without a field that this version knows drops what is written t
   ]);
 });
 
-it("a policy counts where it and its binding say what they should, beside the server's defaults", () => {
+it("accepts policies and bindings only if they match the manifests, ignoring server defaults", () => {
   const objects = policies({ systemNamespace, accounts: [systemAccount], agentRepository }).map(
     ({ objects }) => objects as [JsonSchema, JsonSchema],
   );
@@ -102,11 +102,11 @@ it("a policy counts where it and its binding say what they should, beside the se
   expect(messages(judgePolicies(other, installation))).toEqual([
     "warning: the policy tasks.fenceline.dev is not the one of this version",
   ]);
-  // Made for another account: it would refuse the controller itself.
+  // Policies generated for another ServiceAccount would deny the controller itself.
   expect(judgePolicies(found(), { ...installation, namespace: "elsewhere" })).not.toEqual([]);
 });
 
-it("rights are those of deploy/rbac", () => {
+it("checks the same permissions that deploy/rbac grants", () => {
   const text = readFileSync(new URL("../../../deploy/rbac/controller.yaml", import.meta.url), "utf8");
   interface Role {
     kind: string;
@@ -130,7 +130,7 @@ it("rights are those of deploy/rbac", () => {
   expect(systemRights).toEqual(rightsOf("Role", "fenceline-controller"));
 });
 
-it("a missing right is named with its place, and so is a namespace that nobody serves", () => {
+it("reports missing permissions with their namespace, and unwatched namespaces", () => {
   const right: Permission = { verb: "get", group: "batch", resource: "jobs", namespace: "shop" };
   expect(judgeRights([], [], installation)).toEqual([]);
   expect(messages(judgeRights([right, right, right, right], [], installation))).toEqual([
@@ -148,13 +148,13 @@ it.each([
   [undefined, [], [/there is no Service fenceline.* > helm upgrade f$/]],
   [["IPv4", "IPv6"], ["IPv6"], [/address of IPv4, and no replica.*SingleStack","ipFamilies":\["IPv6"\]/]],
   [["IPv4"], ["IPv6"], [/address of IPv4, and no replica.* > helm upgrade f$/]],
-])("a Service with %j, and replicas with %j", (families, ready, said) => {
+])("compares Service IP families %j with replica IP families %j", (families, ready, said) => {
   expect(
     judgeReplicas({ families, ready }, installation).map(({ message, hint }) => `${message} > ${hint}`),
   ).toEqual(said.map((text) => expect.stringMatching(text)));
 });
 
-it("a Deployment that was scaled to nothing is scaled back", () => {
+it("suggests scaling up a Deployment that has zero replicas", () => {
   const [found] = judgeReplicas({ families: ["IPv4"], ready: [], wanted: 0 }, installation);
   expect(found?.hint).toBe("kubectl scale deployment fenceline -n fenceline-system --replicas=2");
 });
@@ -168,13 +168,13 @@ it.each([
     '403: pods "x" is forbidden: unable to validate against any security context constraint: [spec.initContainers[0].securityContext.runAsUser: Invalid value: 65532]',
     [/65532.* > helm upgrade f --set openshift=true$/],
   ],
-])("a pod with an agent of which the API server says: %s", (refusal, said) => {
+])("diagnoses a dry-run pod with the admission error: %s", (refusal, said) => {
   expect(
     judgeTrialPod("shop", refusal, installation).map(({ message, hint }) => `${message} > ${hint}`),
   ).toEqual(said.map((text) => expect.stringMatching(text)));
 });
 
-it("the webhook's certificate counts where it is valid, and signed by whom the API server trusts", () => {
+it("requires an unmodified webhook with a valid certificate that the API server trusts", () => {
   const now = timeOf("2026-12-01T00:00:00Z");
   if (now === undefined) throw new Error("no time");
   const dates = { validFrom: new Date("2026-01-01"), validTo: new Date("2027-01-01") };
@@ -243,13 +243,13 @@ it.each([
   ["0.2.0", "latest", []],
   ["0.2.0", undefined, []],
   ["0.3.0", "0.2.9", ["warning: this command has version 0.3.0, and the installation 0.2.9"]],
-])("command %s, installation %s", (own, version, said) => {
+])("compares CLI version %s with installed version %s", (own, version, said) => {
   expect(messages(judgeInstalledVersion(own, { ...installation, version }))).toEqual(
     said.map((text) => expect.stringContaining(text)),
   );
 });
 
-it("what others ask of all pods says nothing about agents", () => {
+it("is inconclusive when an unrelated webhook rejects the dry-run pod", () => {
   const refusal =
     '403: admission webhook "images.example" denied the request: app is from no registry of ours';
   expect(() => judgeTrialPod("shop", refusal, installation)).toThrow(CannotLook);
@@ -260,7 +260,7 @@ it.each([
   [true, { orders: false, stock: true }, ["kubectl create rolebinding fenceline-worker -n shop "]],
   [true, { orders: false }, ["kubectl create rolebinding fenceline-worker -n shop "]],
   [false, {}, ["kubectl create serviceaccount worker -n shop"]],
-])("a worker that is there: %s, and may: %j", (isThere, may, hints) => {
+])("checks a worker's ServiceAccount (exists: %s, permissions: %j)", (isThere, may, hints) => {
   expect(judgeWorker("shop/worker", isThere, new Map(Object.entries(may))).map(({ hint }) => hint)).toEqual(
     hints.map((text) => expect.stringContaining(text)),
   );
@@ -273,6 +273,6 @@ it.each([
   ],
   [{ labels: { "app.kubernetes.io/managed-by": "Helm" } }, "install the chart again, with your values"],
   [{}, "kubectl apply --server-side --force-conflicts -f deploy/install.yaml"],
-])("what %j made is put back by %s", (metadata, command) => {
+])("restores an installation with metadata %j using: %s", (metadata, command) => {
   expect(restoreBy(metadata, "x")).toBe(command);
 });

@@ -1,4 +1,4 @@
-/** Judgements on the cluster and on the installation in it. Pure: what was read in, findings out. */
+/** Pure functions that evaluate the state of the cluster and the installation and return findings. */
 import { customResourceDefinition, type JsonSchema } from "../../manifests/definition.ts";
 import { webhookName } from "../../api/injection.ts";
 import type { WebhookConfiguration } from "../../api/k8s.ts";
@@ -28,7 +28,7 @@ export const judgeVersion = (version: string): CheckFinding[] => {
       ];
 };
 
-/** `own`: of this command. Images may have other tags than versions. */
+/** Compares the CLI's minor version (`own`) with the installed one. Image tags that are not versions are ignored. */
 export const judgeInstalledVersion = (own: string, { version }: Installation): CheckFinding[] => {
   const minors = [own, version ?? ""].map((text) => /^v?(\d+\.\d+)\.\d/.exec(text)?.[1]);
   return minors.includes(undefined) || minors[0] === minors[1]
@@ -59,7 +59,7 @@ interface Schema extends JsonSchema {
   items?: Schema;
 }
 
-/** Paths of fields that `wanted` has and `found` has not. */
+/** Paths of the fields in `wanted` that `found` lacks. */
 const missingFields = (found: Schema | undefined, wanted: Schema, path: string): string[] => [
   ...Object.entries(wanted.properties ?? {}).flatMap(([name, inner]) => {
     const there = found?.properties?.[name];
@@ -78,7 +78,7 @@ const schemaOf = (spec: DefinitionSpec | undefined, version: string): Schema | u
 
 const applyDefinitions = "fenceline crds | kubectl apply --server-side --force-conflicts -f -";
 
-/** `found`: the spec of each definition by its name. */
+/** @param found The specs of the installed CRDs, by name. */
 export const judgeDefinitions = (found: ReadonlyMap<string, JsonSchema>): CheckFinding[] =>
   definitions.map(customResourceDefinition).flatMap(({ metadata, spec }) => {
     const there = found.get(metadata.name);
@@ -91,7 +91,7 @@ export const judgeDefinitions = (found: ReadonlyMap<string, JsonSchema>): CheckF
       : [error(`${metadata.name} is older, and drops ${missing.slice(0, 3).join(", ")}`, applyDefinitions)];
   });
 
-/** Whether `found` says all that `wanted` says; the API server fills in defaults. */
+/** Whether `found` contains all of `wanted`. Extra fields are allowed because the API server adds defaults. */
 const covers = (found: unknown, wanted: unknown): boolean => {
   if (typeof wanted !== "object" || wanted === null) return found === wanted;
   if (typeof found !== "object" || found === null) return false;
@@ -99,13 +99,13 @@ const covers = (found: unknown, wanted: unknown): boolean => {
   return Object.entries(wanted).every(([name, inner]) => covers(Reflect.get(found, name), inner));
 };
 
-/** A binding that holds for some objects alone; the API server fills in empty selectors. */
+/** Whether a binding is restricted to some objects. Empty selectors are API server defaults and do not count. */
 const isNarrowed = ({ matchResources = {} }: JsonSchema): boolean =>
   Object.values(matchResources as object).some(
     (part) => typeof part === "object" && part !== null && Object.keys(part).length > 0,
   );
 
-/** Specs by name. */
+/** The specs of the installed admission policies and bindings, by name. */
 export interface PoliciesFound {
   policies: ReadonlyMap<string, JsonSchema>;
   bindings: ReadonlyMap<string, JsonSchema>;
@@ -130,14 +130,14 @@ export const judgePolicies = (
     if (bound === undefined) return [say(`the policy ${name} is not in force: its binding is gone`, restore)];
     if (!covers(bound, binding["spec"]) || isNarrowed(bound))
       return [say(`the policy ${name} is not in force as it should: its binding was changed`, restore)];
-    // Who made the installation says where its images are; where nobody did, that one rule cannot be compared.
+    // The pod policy contains the agent's image repository, so it can be compared only if that is known.
     const comparable = agentRepository !== undefined || !name.startsWith("pods.");
     return comparable && !covers(there, policy["spec"])
       ? [warning(`the policy ${name} is not the one of this version`, restore)]
       : [];
   });
 
-/** What the controller's account may not do, and in which served namespace; and where resources are that it does not serve. */
+/** Reports permissions that the controller lacks, and FencedResources in namespaces that it does not watch. */
 export const judgeRights = (
   missing: readonly Permission[],
   unserved: readonly string[],
@@ -162,11 +162,11 @@ export const judgeRights = (
 ];
 
 export interface ReplicasFound {
-  /** The kinds of address that the Service has; undefined: it is not there. */
+  /** The Service's IP families, or undefined if the Service does not exist. */
   families: readonly string[] | undefined;
-  /** Those that replicas have. */
+  /** IP families of the ready replicas. */
   ready: readonly string[];
-  /** How many there should be; undefined where nobody says. */
+  /** Desired replica count, if known. */
   wanted?: number | undefined;
 }
 
@@ -197,10 +197,10 @@ export const judgeReplicas = (
   ];
 };
 
-/** A certificate is renewed long before so little is left of it. */
+/** Certificates are normally renewed long before their remaining lifetime falls to this. */
 const renewedSeconds = 7 * 86_400;
 
-/** PEM texts; empty where there is none. */
+/** PEM-encoded certificates. A field is empty if it is missing from the Secret. */
 export interface ServingCertificate {
   chain: string;
   authorities: string;
@@ -271,8 +271,8 @@ export const judgeWebhook = (
 };
 
 /**
- * `refusal`: what the API server said against a pod with an agent. Throws where that is about the pod itself, which may
- * lack what others ask of all pods.
+ * @param refusal The API server's error for the dry-run pod, if any.
+ * @throws if the rejection is unrelated to Fenceline, such as by another admission policy.
  */
 export const judgeTrialPod = (
   namespace: string,
@@ -307,7 +307,10 @@ export const judgeTrialPod = (
   throw new CannotLook(`a pod for trial is refused in ${namespace}: ${refusal}`);
 };
 
-/** `may`: whether the account may acquire it, by name of each resource of the namespace; without one, for any. */
+/**
+ * @param may Whether the account can acquire each resource in its namespace, by name. If there are none, one entry
+ * covers any resource.
+ */
 export const judgeWorker = (
   account: string,
   isThere: boolean,

@@ -1,4 +1,4 @@
-/** What the controller's account may do: the same as deploy/rbac/controller.yaml, which a test compares. */
+/** Permissions that the controller needs. A test keeps them equal to deploy/rbac/controller.yaml. */
 import { authorityMap, webhookName } from "../../api/injection.ts";
 import { group, leaderLease } from "../../api/names.ts";
 import type { Permission } from "./cluster.ts";
@@ -12,7 +12,7 @@ const rightsOf = (rules: readonly PermissionRule[]): Permission[] =>
 
 const registration = "admissionregistration.k8s.io";
 
-/** Whatever is served. */
+/** Required cluster-wide, regardless of the watched namespaces. */
 export const clusterRights = rightsOf([
   [group, ["fencedsequences"], ["get", "list", "watch", "create"]],
   [group, ["fencedsequences/status"], ["update"]],
@@ -23,7 +23,7 @@ export const clusterRights = rightsOf([
   [registration, ["mutatingwebhookconfigurations"], ["get", "update"], webhookName],
 ]);
 
-/** In each namespace that is served. */
+/** Required in each watched namespace. */
 export const servedRights = rightsOf([
   ["coordination.k8s.io", ["leases"], ["get", "list", "watch", "create", "update"]],
   [group, ["fencedresources", "fencedtasks"], ["get", "list", "watch", "patch"]],
@@ -36,7 +36,7 @@ export const servedRights = rightsOf([
   ["", ["configmaps"], ["create"]],
 ]);
 
-/** In the namespace of the installation. */
+/** Required in the installation's namespace. */
 export const systemRights = rightsOf([
   ["", ["secrets"], ["get", "update"], "fenceline-tls"],
   ["", ["secrets"], ["create"]],
@@ -44,7 +44,7 @@ export const systemRights = rightsOf([
   ["coordination.k8s.io", ["leases"], ["create"]],
 ]);
 
-/** What it takes to install the chart. */
+/** Required to install the chart. */
 export const installerRights = rightsOf([
   ["apiextensions.k8s.io", ["customresourcedefinitions"], ["create"]],
   [

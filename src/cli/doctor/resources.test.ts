@@ -64,14 +64,14 @@ it.each<[string, ReturnType<typeof resource>, string[]]>([
     resource({ conditions: [condition("Ready", "False", "LeaseNotBound", "[FL012] delete it")] }),
     [],
   ],
-])("a resource that is %s", (_, one, said) => {
+])("checks the readiness of a resource that is %s", (_, one, said) => {
   expect(findings(judgeSpecs([one], now))).toEqual(said.map((text) => expect.stringContaining(text)));
 });
 
 const stuck = (reason: string, message: string) =>
   resource({ conditions: [condition("Ready", "False", reason, message)] });
 
-it("what keeps a resource from being granted is found by the check of its code, once", () => {
+it("reports a blocked resource only under the check whose code is in its condition", () => {
   const lease = stuck("LeaseNotBound", "[FL012] delete it");
   const tokens = stuck("TokensNotConsistent", "[FL013] set the floor");
   const boundary = stuck(
@@ -88,7 +88,7 @@ it("what keeps a resource from being granted is found by the check of its code, 
   ]);
 });
 
-it("a boundary may be left out, but not open", () => {
+it("accepts a resource without a boundary but warns about an open boundary", () => {
   const guarded = (reason: string, message: string) =>
     resource({ conditions: [ready, condition("BoundaryGuarded", "False", reason, message)] });
   expect(judgeBoundaries([guarded("NoBoundary", "name one")])).toEqual([]);
@@ -97,7 +97,7 @@ it("a boundary may be left out, but not open", () => {
   ]);
 });
 
-it("an effect of which nobody knows what became needs a person", () => {
+it("warns about an effect with an unknown outcome", () => {
   const unknown = condition("NeedsReconciliation", "True", "EffectUnknown", "[FL014] look");
   expect(judgeEffects([resource({ conditions: [ready] })])).toEqual([]);
   expect(findings(judgeEffects([resource({ conditions: [ready, unknown] })]))).toEqual([
@@ -105,7 +105,7 @@ it("an effect of which nobody knows what became needs a person", () => {
   ]);
 });
 
-it("a stale write is a finding for a quarter of an hour", () => {
+it("reports a rejected stale write for 15 minutes", () => {
   const refused = (refusedStaleTime: string) =>
     judgeRefusals([resource({ boundary: { refusedStaleTime } })], now);
   expect(findings(refused("2026-12-01T00:05:00Z"))).toEqual([
@@ -136,7 +136,7 @@ it.each<[string, number, WrittenLease, boolean]>([
   ["free for a moment", 2, lease({ renewTime: "2026-12-01T00:09:40.000000Z" }), false],
   ["held", 2, lease({ ...held, renewTime: "2026-12-01T00:09:59.000000Z" }), false],
   ["wanted by nobody", 0, lease({ renewTime: "2026-12-01T00:05:00.000000Z" }), false],
-])("a resource that is %s, with %i waiters", (_, waiters, one, isWrong) => {
+])("checks for stalled grants when a resource is %s with %i waiters", (_, waiters, one, isWrong) => {
   const found = judgeWaiters([resource({ conditions: [ready], waiters })], [one], now);
   expect(found).toHaveLength(isWrong ? 1 : 0);
 });
@@ -170,13 +170,13 @@ it.each<[string, WrittenLease, string[]]>([
     lease(held, { labels: {} }),
     ["error: shop/orders: its Lease lacks the label fenceline.dev/resource"],
   ],
-])("a Lease written %s", (_, one, said) => {
+])("checks a Lease written %s", (_, one, said) => {
   const found = findings(judgeLeases([resource({})], [one], now));
   expect(found).toEqual(said.map((text) => expect.stringContaining(text)));
   for (const each of found) expect(each).toMatch(/ > kubectl delete lease fenceline-orders -n shop$/);
 });
 
-it("a sequence may be missing before the first token, and is no copy", () => {
+it("reports a sequence that is missing after the first grant or was restored from a backup", () => {
   const granted = resource({ tokens: { granted: "42", ceiling: "64" } });
   const sequence = (uid: string) =>
     parseFencedSequence({
@@ -197,7 +197,7 @@ it.each([
   ["Failed", condition("Failed", "True", "AttemptsExhausted"), false],
   ["NeedsReconciliation", condition("NeedsReconciliation", "True", "EndUnseen"), true],
   ["Pending", condition("Complete", "False", "JobRefused"), true],
-])("a task that is %s, with %j", (state, one, isWrong) => {
+])("checks a task in state %s with condition %j", (state, one, isWrong) => {
   const task = parseFencedTask({
     metadata: { ...meta, name: "import", namespace: "shop" },
     spec: { resource: "orders" },
@@ -217,7 +217,7 @@ it.each([
   );
 });
 
-it("a clock counts as wrong where it is seconds away from the API server's", () => {
+it("warns about clocks that are skewed from the API server's", () => {
   const renewed = wrote("kubelet", { "f:spec": { "f:renewTime": {} } });
   const node = (name: string, renewTime: string) =>
     lease({ renewTime }, { ...renewed, name, namespace: "kube-node-lease", labels: {} });
@@ -254,7 +254,10 @@ it.each<[string[], string[], string[]]>([
     [],
     [`warning: shop/orders: no worker may write to public.orders > grant the login of its application`],
   ],
-])("logins that may write: %j, and show a token: %j", (writers, workers, said) => {
-  const found = judgeLogins([{ resource: "shop/orders", relation: "public.orders", writers, workers }]);
-  expect(findings(found)).toEqual(said.map((text) => expect.stringContaining(text)));
-});
+])(
+  "compares database roles that can write (%j) with those that can present a token (%j)",
+  (writers, workers, said) => {
+    const found = judgeLogins([{ resource: "shop/orders", relation: "public.orders", writers, workers }]);
+    expect(findings(found)).toEqual(said.map((text) => expect.stringContaining(text)));
+  },
+);

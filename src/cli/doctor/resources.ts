@@ -1,4 +1,4 @@
-/** Judgements on resources, their Leases and sequences, and on tasks. Pure: what was read in, findings out. */
+/** Pure functions that evaluate resources, Leases, sequences and tasks and return findings. */
 import { type CheckCode, splitCode } from "../../api/checks.ts";
 import type { FencedResource } from "../../api/fenced-resource.ts";
 import type { FencedSequence } from "../../api/fenced-sequence.ts";
@@ -22,7 +22,7 @@ import { span } from "../output/text.ts";
 import { nodeNamespace, type WrittenLease } from "./cluster.ts";
 import { error, type CheckFinding, warning } from "./finding.ts";
 
-/** What passes by itself within this time is no finding. */
+/** Transient states shorter than this are not reported. */
 const patienceSeconds = 30;
 
 const lookAtPods = "kubectl get pods -A -l app.kubernetes.io/name=fenceline";
@@ -35,7 +35,10 @@ const ageOf = (text: string | undefined, now: WallTime): number => {
 const conditionOf = ({ status }: FencedResource, type: string) =>
   status?.conditions?.find((condition) => condition.type === type);
 
-/** Why nobody new is granted a resource, where that is this check's to say. The message of `Ready` has its remedy. */
+/**
+ * Reports a resource that is not ready if its `Ready` condition has this check's code. The condition's message includes
+ * the fix.
+ */
 const notReady = (code: CheckCode, resource: FencedResource): CheckFinding[] => {
   const ready = conditionOf(resource, "Ready");
   if (ready === undefined || ready.status === "True") return [];
@@ -86,7 +89,7 @@ export const judgeBoundaries = (resources: readonly FencedResource[]): CheckFind
       : notReady("FL018", resource);
   });
 
-/** Who lost a resource and goes on is stopped by the boundary; after this time without a refusal it has ended. */
+/** A stale holder is assumed to have stopped once the boundary has rejected no write for this long. */
 const refusedSeconds = 900;
 
 export const judgeRefusals = (resources: readonly FencedResource[], now: WallTime): CheckFinding[] =>
@@ -142,7 +145,7 @@ export const judgeWaiters = (
   });
 };
 
-/** Our programs name themselves so; whoever else wrote what counts in a Lease went past them. */
+/** Fenceline's field managers have this prefix. Any other manager of a protocol field bypassed the coordinator. */
 const isOurs = (manager: string): boolean => manager.startsWith("fenceline");
 const counts = (fields: object): boolean => /"f:spec"|"f:fenceline\.dev\//.test(JSON.stringify(fields));
 
@@ -231,7 +234,7 @@ export const judgeTasks = (tasks: readonly FencedTask[]): CheckFinding[] =>
         ];
   });
 
-/** Whoever writes to a guarded table has to show a token. Owners of tables are no workers. */
+/** Every role that writes to a guarded table must be able to present a token. Table owners do not count as workers. */
 export const judgeLogins = (tables: readonly TableLogins[]): CheckFinding[] =>
   tables.flatMap(({ resource, relation, writers, workers }): CheckFinding[] => {
     if (writers.length === 0) {
@@ -254,10 +257,10 @@ export const judgeLogins = (tables: readonly TableLogins[]): CheckFinding[] =>
       );
   });
 
-/** Seconds that clocks may differ by: what is written meanwhile takes a moment, too. */
+/** Tolerated clock skew. It allows for the latency of the write that is used to measure it. */
 const skewSeconds = 10;
 
-/** `machine`: by how many seconds this machine's clock is ahead of the API server's. */
+/** @param machine Seconds by which the local clock is ahead of the API server's. */
 export const judgeClocks = (leases: readonly WrittenLease[], machine: number | undefined): CheckFinding[] => {
   const ahead = new Map<string, number>(machine === undefined ? [] : [["this machine", machine]]);
   for (const { metadata, spec } of leases) {
@@ -283,7 +286,7 @@ export const judgeClocks = (leases: readonly WrittenLease[], machine: number | u
     );
 };
 
-/** Whether the object of this name says that its owner knows of such findings. */
+/** Whether the named object's annotation accepts warnings with this code. */
 export const isAccepted = (
   code: CheckCode,
   key: string,

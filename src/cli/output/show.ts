@@ -1,4 +1,4 @@
-/** FencedResources beside their Leases, as people read them. */
+/** Reads FencedResources together with their Leases and formats them for display. */
 import type { FencedResource } from "../../api/fenced-resource.ts";
 import type { StateAnswer } from "../../api/http.ts";
 import type { LeaseObject } from "../../api/lease.ts";
@@ -12,14 +12,14 @@ import { parseMicroTime } from "../../runtime/microtime.ts";
 import { CliError } from "../errors.ts";
 import { type Paint, printable, span } from "./text.ts";
 
-/** One resource: what people declared, and what the Lease says now. */
+/** A FencedResource, its Lease and the state derived from both. */
 export interface ResourceView {
   resource: FencedResource;
   lease: LeaseObject | undefined;
   state: StateAnswer;
 }
 
-/** The time of a text with or without a fraction; undefined where it is none. */
+/** Parses an RFC 3339 timestamp with or without microseconds. Returns undefined if it is missing or invalid. */
 export const timeOf = (text: string | null | undefined): WallTime | undefined =>
   text === null || text === undefined
     ? undefined
@@ -29,8 +29,8 @@ export const timeOf = (text: string | null | undefined): WallTime | undefined =>
 export const secondsBetween = (earlier: WallTime, later: WallTime): number => Number(later - earlier) / 1e6;
 
 /**
- * The state by the two objects. Whether a lease has run out is judged by this machine's wall clock, or by what the
- * controller saw: good enough to be read, and nothing is decided by it.
+ * Derives the state from a resource and its Lease. Expiry is based on the local wall clock or the controller's status.
+ * That is accurate enough for display, and no grant depends on it.
  */
 export const resourceView = (
   resource: FencedResource,
@@ -47,7 +47,7 @@ export const resourceView = (
   return { resource, lease, state: { ...fresh, expired } };
 };
 
-/** Everything of a kind, page by page. */
+/** Lists all objects of a kind, following pagination. */
 export const readPages = async <T extends KubeObject>(
   client: KubeClient,
   kind: Kind<T>,
@@ -63,7 +63,7 @@ export const readPages = async <T extends KubeObject>(
   return items;
 };
 
-/** Every resource of a namespace, or of all; sorted by name. */
+/** Lists the resources in one namespace or all namespaces, sorted by name. */
 export const readAll = async (
   client: KubeClient,
   namespace: string | undefined,
@@ -99,11 +99,11 @@ export const readOne = async (
   return resourceView(found.object, lease.outcome === "found" ? lease.object : undefined, now());
 };
 
-/** What the HOLDER column says. */
+/** The value of the HOLDER column. */
 export const holderText = ({ holder, holderLabel, holderPod, expired }: StateAnswer): string =>
   holder === null ? "" : `${holderLabel ?? holderPod ?? holder}${expired ? " (expired)" : ""}`;
 
-/** `5s ago` or `in 5s`; empty where there is no time. */
+/** Formats a timestamp as `5s ago` or `in 5s`. Empty if it is missing or invalid. */
 export const ago = (text: string | null | undefined, now: WallTime): string => {
   const time = timeOf(text);
   if (time === undefined) return "";
@@ -111,7 +111,7 @@ export const ago = (text: string | null | undefined, now: WallTime): string => {
   return seconds < 0 ? `in ${span(-seconds)}` : `${span(seconds)} ago`;
 };
 
-/** Until when a resource is held. */
+/** Describes when the lease expires or the resource becomes available. */
 export const leaseText = ({ state, lease, resource }: ResourceView, now: WallTime): string => {
   const { durationSeconds, lockDelaySeconds } = resource.spec.lease;
   if (state.holder === null)

@@ -1,13 +1,16 @@
-/** Text for terminals. */
+/** Text formatting for terminals. */
 import { styleText } from "node:util";
 import stringWidth from "string-width";
 import wrapAnsi from "wrap-ansi";
 import type { CliDeps, Out } from "../deps.ts";
 
-/** Without controls, formats and line breaks: what others wrote cannot move a cursor nor turn a line around. */
+/**
+ * Replaces control characters, format characters and line breaks, so untrusted text cannot move the cursor or reverse a
+ * line.
+ */
 export const printable = (text: string): string => text.replaceAll(/[\p{C}\p{Zl}\p{Zp}]+/gu, " ").trim();
 
-/** {@link printable} for every text in a value. */
+/** Applies {@link printable} to every string in a value. */
 export const printableDeep = (value: unknown): unknown => {
   if (typeof value === "string") return printable(value);
   if (Array.isArray(value)) return value.map(printableDeep);
@@ -19,7 +22,7 @@ export const printableDeep = (value: unknown): unknown => {
 
 type Style = Parameters<typeof styleText>[0];
 
-/** Colours where a person looks on and did not ask for none (NO_COLOR). */
+/** Styles text if the output is a terminal and NO_COLOR is not set. */
 export type Paint = (style: Style, text: string) => string;
 
 export const paintFor = (out: Out, env: CliDeps["env"]): Paint =>
@@ -59,7 +62,7 @@ export const columns = (rows: readonly (readonly string[])[], indent = "", width
     .join("");
 };
 
-/** A span of seconds as kubectl writes it: the two largest units at most. */
+/** Formats a duration as kubectl does, with at most two units. */
 export const span = (seconds: number): string => {
   const whole = Math.max(0, Math.floor(seconds));
   const [minutes, hours, days] = [60, 3600, 86_400].map((unit) => Math.floor(whole / unit)) as [

@@ -5,7 +5,7 @@ import { childEnvironment } from "../../harness/local-cluster/config.ts";
 
 const bin = path.join(import.meta.dirname, "../../../bin/fenceline.js");
 
-it("says in one line that Node is too old, instead of stumbling over a file", () => {
+it("prints a one-line error when Node is too old", () => {
   const old = "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.20.2'})";
   const { status, stderr } = spawnSync(process.execPath, ["--import", old, bin, "version"], {
     encoding: "utf8",
@@ -15,7 +15,7 @@ it("says in one line that Node is too old, instead of stumbling over a file", ()
   expect(status).toBe(1);
 });
 
-it("ends quietly when nobody reads on", () => {
+it("exits quietly when its output pipe is closed", () => {
   const { status, stderr } = spawnSync("sh", ["-c", `"$0" "$1" crds | head -n 1`, process.execPath, bin], {
     encoding: "utf8",
     env: childEnvironment(),

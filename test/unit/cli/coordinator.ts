@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { problem, problemType, type ProblemCode, type ProblemExtras } from "../../../src/api/problem.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 
-/** What one call is answered with; `never` leaves it without an answer. */
+/** A scripted response. `never` leaves the request pending. */
 export type Reply = { status: number; body: unknown } | "never";
 
 export interface Received {
@@ -17,17 +17,17 @@ export interface Received {
   body: Record<string, unknown>;
 }
 
-/** A coordinator over TLS that says what a test lets it say. */
+/** A fake HTTPS coordinator whose responses the test controls. */
 export interface ScriptedCoordinator extends AsyncDisposable {
   /** `https://127.0.0.1:PORT`. */
   server: string;
   caFile: string;
   tokenFile: string;
-  /** A folder that goes away with it. */
+  /** A temporary directory, removed on disposal. */
   folder: string;
   calls: Received[];
   count: (verb: string) => number;
-  /** By verb, of resources and of tasks (`begin`, `checkpoint`, `end`). As it stands everything succeeds. */
+  /** Handlers by resource verb or task verb (`begin`, `checkpoint`, `end`). By default they succeed. */
   on: Record<string, (call: Received) => Reply | Promise<Reply>>;
 }
 
@@ -38,9 +38,9 @@ export const refusal = (code: ProblemCode, extras: ProblemExtras = {}): Reply =>
   return { status: body.status, body };
 };
 
-/** Renewed often, so that a refusal is met soon; long, so that a slow machine loses nothing. As the wire has it. */
+/** Frequent renewals detect a rejection quickly, and the long duration tolerates a slow machine. In wire format. */
 const termMs = { leaseDurationMs: 9000, renewAfterMs: 300 };
-/** For those who wait for the deadline. */
+/** A short lease for tests that wait for it to expire. */
 export const shortMs = { leaseDurationMs: 2500, renewAfterMs: 500 };
 
 export const granted = (token: string, more: Record<string, unknown> = {}): Reply =>

@@ -1,4 +1,4 @@
-/** The command against an API server in memory that holds what deploy/install.yaml puts there, and then less. */
+/** Runs `doctor` against an in-memory API server loaded with deploy/install.yaml, then breaks parts of the installation. */
 import { expect, it } from "vitest";
 import type { CheckReport } from "../../../src/cli/doctor/checks.ts";
 import { failed } from "../../../src/dev/memapi/status.ts";
@@ -25,11 +25,11 @@ const doctor = (...flags: string[]) =>
   cli(["doctor", ...installation.flags(), ...flags], { version: "0.1.0" });
 const checksOf = ({ stdout }: { stdout: string }): CheckReport[] =>
   (JSON.parse(stdout) as { checks: CheckReport[] }).checks;
-/** A check that others have to come before says nothing meanwhile. */
+/** Checks that did not pass, except those skipped because a prerequisite check failed. */
 const troubles = (checks: readonly CheckReport[]) =>
   checks.filter(({ result, reason }) => result !== "ok" && reason?.endsWith("comes first") !== true);
 
-it("an installation as deploy/install.yaml makes it is well, and nothing is written", async () => {
+it("passes on an installation from deploy/install.yaml and writes nothing", async () => {
   await put(orders());
   const before = installation.api.revision();
   const said = await doctor("--as", "shop/worker");
@@ -114,7 +114,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
     "shop/orders: its sequence is gone, and tokens up to 64 may have been handed out",
     `kubectl patch fencedresource orders -n shop --type=merge -p '{"spec":{"tokens":{"floor":"64"}}}'`,
   ],
-])("%s is an error, alone, with the next command", async (_, spoil, code, message, hint) => {
+])("reports %s as the only error, with a fix", async (_, spoil, code, message, hint) => {
   await spoil();
   const said = await doctor("--as", "shop/worker", "-o", "json");
   expect(said).toMatchObject({ code: 1, stderr: "" });
@@ -127,7 +127,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
   ]);
 });
 
-it("a warning changes no exit code, and one that the resource accepts is no trouble", async () => {
+it("exits 0 on a warning and reports ok once the resource accepts it", async () => {
   const spec = { suspend: true };
   const status = condition("False", "Suspended", "set spec.suspend to false");
   await put(orders({ spec, status }));
@@ -143,7 +143,7 @@ it("a warning changes no exit code, and one that the resource accepts is no trou
   );
 });
 
-it("a task accepts a warning as a resource does, each its own", async () => {
+it("accepts a task's warning only through the task's own annotation", async () => {
   const message = "[FL014] the Job import-1 has no pod";
   const waits = {
     type: "Complete",
@@ -192,7 +192,7 @@ it("doctor and tasks show name the missing resource of a task", async () => {
   expect((await cli(["tasks", "show", "shop/import", ...installation.flags()])).stdout).toContain(missing);
 });
 
-it("what may not be read is no ok, and no error", async () => {
+it("reports a check as neither ok nor failed when read permission is missing", async () => {
   installation.api.fault(
     { when: ({ request }) => request.path.includes("/secrets/") },
     async () => ({
@@ -210,7 +210,7 @@ it("what may not be read is no ok, and no error", async () => {
     );
 });
 
-it("a namespace that is not there is no namespace without faults", async () => {
+it("fails for a namespace that does not exist", async () => {
   const said = await doctor("-n", "shpo");
   expect(said).toMatchObject({ code: 1, stdout: "" });
   expect(said.stderr).toBe("fenceline: there is no namespace shpo: correct -n, or leave it out\n");
@@ -222,7 +222,7 @@ it("a namespace that is not there is no namespace without faults", async () => {
   expect(await doctor("-n", "shpo")).toMatchObject({ code: 0, stderr: "" });
 });
 
-it("--wait asks again until no error is left", async () => {
+it("--wait repeats the checks until no errors remain", async () => {
   await remove("EndpointSlice", "fenceline-1", "fenceline-system");
   const slept: number[] = [];
   const said = await cli(["doctor", "--wait", "60", ...installation.flags()], {
@@ -248,7 +248,7 @@ it("--wait asks again until no error is left", async () => {
   expect(slept).toHaveLength(2);
 });
 
-it("--pre looks only at what an installation needs", async () => {
+it("--pre checks only installation prerequisites", async () => {
   installation.api.reviews.forbid("self", "create", "*");
   const said = await doctor("--pre", "-o", "json");
   expect(said.code).toBe(1);
@@ -261,7 +261,7 @@ it("--pre looks only at what an installation needs", async () => {
   expect((await doctor("--pre")).code).toBe(0);
 });
 
-it("without an API server there is one error, and nothing else", async () => {
+it("reports only one error when the API server is unreachable", async () => {
   installation.api.stop();
   const said = await doctor("-o", "json");
   expect(said.code).toBe(1);
@@ -272,6 +272,6 @@ it.each([
   [["--as", "worker"], "--as worker: write namespace/serviceaccount"],
   [["--wait", "soon"], "--wait soon: give seconds"],
   [["-o", "yaml"], "-o yaml: give json"],
-])("%j is refused", async (flags, message) => {
+])("rejects the flags %j", async (flags, message) => {
   expect(await doctor(...flags)).toEqual({ code: 2, stdout: "", stderr: `fenceline: ${message}\n` });
 });

@@ -22,23 +22,23 @@ afterEach(async () => {
   await coordinator[Symbol.asyncDispose]();
 });
 
-/** Every term is over soon. */
+/** Makes the coordinator grant and renew short leases. */
 const brief = (): void => {
   coordinator.on["acquire"] = () => granted("42", shortMs);
   coordinator.on["renew"] = () => ({ status: 200, body: shortMs });
 };
 
-/** Stops exec, and it alone, for `ms`. */
+/** Sends SIGSTOP to exec, but not to its command, and waits for `ms`. */
 const stopped = async (run: Run, ms: number): Promise<void> => {
   run.child.kill("SIGSTOP");
   await new Promise((resolve) => setTimeout(resolve, ms));
 };
 
-/** Says that it is there, and works until it is told to stop. */
+/** A command that prints a line and then sleeps. */
 const sleeper = ["sh", "-c", "echo working; sleep 60"];
 
-describe("exec with the right held", { timeout }, () => {
-  it("hands token and resource on, gives back at the end, and ends with the command's own code", async () => {
+describe("exec while holding the lease", { timeout }, () => {
+  it("passes the token and resource to the command, releases the lease and returns the command's exit code", async () => {
     const run = exec(
       coordinator,
       ["sh", "-c", 'echo "$FENCELINE_TOKEN for $FENCELINE_RESOURCE"; exit 7'],
@@ -59,7 +59,7 @@ describe("exec with the right held", { timeout }, () => {
     expect(coordinator.calls.at(-1)).toMatchObject({ verb: "release", body: { token: "42" } });
   });
 
-  it("says how many effects owners before have left", async () => {
+  it("reports the number of unresolved effects from previous holders", async () => {
     coordinator.on["acquire"] = () => granted("42", { openEffects: 2 });
     const run = exec(coordinator, ["true"]);
     expect(await run.ended).toBe(0);
@@ -68,7 +68,7 @@ describe("exec with the right held", { timeout }, () => {
     );
   });
 
-  it("takes a token from a pipe, which can be read once", async () => {
+  it("reads the bearer token from a pipe only once", async () => {
     const tokenFile = join(coordinator.folder, "pipe");
     execFileSync("mkfifo", [tokenFile]);
     const run = exec({ ...coordinator, tokenFile }, sleeper);
@@ -88,11 +88,11 @@ describe("exec with the right held", { timeout }, () => {
     expect(coordinator.count("release")).toBe(1);
   });
 
-  it("a command ended by a signal gives 128+n", async () => {
+  it("exits 128+n when a signal terminates the command", async () => {
     expect(await exec(coordinator, ["sh", "-c", "kill -9 $$"]).ended).toBe(137);
   });
 
-  it("hands signals on and leaves the end to the command", async () => {
+  it("forwards signals and waits for the command to exit", async () => {
     const run = exec(coordinator, [
       "sh",
       "-c",
@@ -106,7 +106,7 @@ describe("exec with the right held", { timeout }, () => {
     expect(coordinator.count("release")).toBe(1);
   });
 
-  it("SIGTERM with work left for longer than its lease: renewals go on until that is done", async () => {
+  it("keeps renewing after SIGTERM when shutdown takes longer than the lease duration", async () => {
     brief();
     const drain = 'trap "sleep 4; echo done; exit 0" TERM; echo ready; while :; do sleep 0.05; done';
     const run = exec(coordinator, ["sh", "-c", drain]);
@@ -119,7 +119,7 @@ describe("exec with the right held", { timeout }, () => {
     expect(coordinator.count("release")).toBe(1);
   });
 
-  it("SIGTERM with 60 s of work left, by a clock of the test: it holds the resource until the last of them", async () => {
+  it("holds the lease through a 60 s shutdown after SIGTERM (fake clock)", async () => {
     const term = { leaseDurationMs: 15_000, renewAfterMs: 5_000 };
     coordinator.on["acquire"] = () => granted("42", term);
     coordinator.on["renew"] = () => ({ status: 200, body: term });
@@ -151,13 +151,13 @@ describe("exec with the right held", { timeout }, () => {
     }
     expect(coordinator.count("release")).toBe(0);
     await writeFile(fileOf("done"), "");
-    // What is left of the command is looked for by the same clock.
+    // Polling for remaining processes also uses the fake clock.
     await expect.poll(() => clock.advance(50).then(() => said), { timeout }).toBeDefined();
     expect(await ended).toMatchObject({ code: 7, stderr: expect.stringMatching(/released token 42\n$/) });
     expect(said?.stderr).not.toMatch(/lost|not renewed/);
   });
 
-  it("stops what the command left behind before the right is given back", async () => {
+  it("stops leftover processes before releasing the lease", async () => {
     const run = exec(coordinator, ["sh", "-c", 'sleep 60 & echo "left $!"'], ["--grace", "5"]);
     let leftAtRelease: boolean | undefined;
     coordinator.on["release"] = async () => {
@@ -170,7 +170,7 @@ describe("exec with the right held", { timeout }, () => {
     expect(run.stderr()).toContain("left processes behind");
   });
 
-  it("a command that is not there is one line and 120, and the right is given back", async () => {
+  it("exits 120 and releases the lease when the command does not exist", async () => {
     const run = exec(coordinator, ["/no/such/command"]);
     expect(await run.ended).toBe(120);
     expect(run.stderr()).toContain("fenceline: cannot run /no/such/command: there is no such command\n");
@@ -178,8 +178,8 @@ describe("exec with the right held", { timeout }, () => {
   });
 });
 
-describe("exec and a right that is lost", { timeout }, () => {
-  it("stops the command with all that it started, and says why: 122", async () => {
+describe("exec when the lease is lost", { timeout }, () => {
+  it("stops the command and its descendants, prints the reason and exits 122", async () => {
     const run = exec(coordinator, ["sh", "-c", 'sleep 60 & echo "inner $!"; wait; echo "went on"']);
     await run.says("inner");
     coordinator.on["renew"] = () => refusal("lost", { reason: "superseded" });
@@ -190,7 +190,7 @@ describe("exec and a right that is lost", { timeout }, () => {
     expect(coordinator.count("release")).toBe(0);
   });
 
-  it("kills what does not heed SIGTERM after the grace", async () => {
+  it("kills a command that ignores SIGTERM after the grace period", async () => {
     const run = exec(
       coordinator,
       ["sh", "-c", 'trap "echo deaf" TERM; echo ready; while :; do sleep 0.05; done'],
@@ -202,7 +202,7 @@ describe("exec and a right that is lost", { timeout }, () => {
     expect(run.stdout()).toContain("deaf");
   });
 
-  it("a command that ends well on SIGTERM does not hide the loss", async () => {
+  it("exits 122 even if the command exits 0 on SIGTERM", async () => {
     const run = exec(coordinator, [
       "sh",
       "-c",
@@ -213,7 +213,7 @@ describe("exec and a right that is lost", { timeout }, () => {
     expect(await run.ended).toBe(122);
   });
 
-  it("black hole: lost by its own deadline, then released for what a late renewal may have kept alive", async () => {
+  it("loses the lease at its deadline when renewals hang, then releases it in case a late renewal succeeded", async () => {
     coordinator.on["acquire"] = () => granted("42", shortMs);
     coordinator.on["renew"] = () => "never";
     const run = exec(coordinator, sleeper);
@@ -222,7 +222,7 @@ describe("exec and a right that is lost", { timeout }, () => {
     expect(coordinator.calls.at(-1)).toMatchObject({ verb: "release", body: { token: "42" } });
   });
 
-  it("rides out failures that end in time", async () => {
+  it("tolerates renewal failures that end before the deadline", async () => {
     const run = exec(coordinator, ["sh", "-c", "sleep 3"]);
     const { renew } = coordinator.on;
     let failures = 0;
@@ -233,12 +233,12 @@ describe("exec and a right that is lost", { timeout }, () => {
     expect(run.stderr()).toContain("renewed again");
   });
 
-  it("stopped and continued, it knows of its loss at once and stops the command", async () => {
+  it("stops the command immediately when resumed after the deadline", async () => {
     brief();
     const run = exec(coordinator, sleeper);
     await run.says("working");
     await stopped(run, 2600);
-    // What it had sent before is read before it is counted.
+    // Let the coordinator read requests sent before the SIGSTOP, so that they are counted.
     await setImmediate();
     const renewals = coordinator.count("renew");
     run.child.kill("SIGCONT");
@@ -247,7 +247,7 @@ describe("exec and a right that is lost", { timeout }, () => {
     expect(coordinator.count("renew")).toBe(renewals);
   });
 
-  it("a command that ended while exec was stopped for too long did not end under its right", async () => {
+  it("exits 122 if the command finished while exec was suspended past the deadline", async () => {
     brief();
     const run = exec(coordinator, ["sh", "-c", "echo working; sleep 0.5"]);
     await run.says("working");
@@ -256,7 +256,7 @@ describe("exec and a right that is lost", { timeout }, () => {
     expect(await run.ended).toBe(122);
   });
 
-  it("a right that was gone by the end of the work is told by the release", async () => {
+  it("exits 122 when the release reveals that the lease was already lost", async () => {
     coordinator.on["release"] = () => ({ status: 200, body: { released: false, reason: "forced" } });
     const run = exec(coordinator, ["true"]);
     expect(await run.ended).toBe(122);
@@ -265,7 +265,7 @@ describe("exec and a right that is lost", { timeout }, () => {
 
   it("SIGTSTP stops the command too, and SIGCONT continues both", async () => {
     coordinator.on["acquire"] = () => granted("42", { leaseDurationMs: 60_000, renewAfterMs: 20_000 });
-    // One process: a shell that is stopped in the middle of starting a command waits for it in state D.
+    // Use a single process: a shell that is stopped while starting a child waits for it in state D.
     const run = exec(coordinator, ["sh", "-c", 'echo "me $$"; exec sleep 60']);
     await run.says("me ");
     const pid = Number(/me (\d+)/.exec(run.stdout())?.[1]);
@@ -280,8 +280,8 @@ describe("exec and a right that is lost", { timeout }, () => {
   });
 });
 
-describe("exec that waits", { timeout }, () => {
-  it("a signal while it waits ends it with 128+n, and nothing runs", async () => {
+describe("exec while waiting for the lease", { timeout }, () => {
+  it("exits 128+n on a signal without running the command", async () => {
     coordinator.on["acquire"] = ({ body }) =>
       body["waitMs"] === 0 ? refusal("busy", { holder: "user:abc/other" }) : "never";
     const run = exec(coordinator, ["echo", "ran"]);

@@ -12,7 +12,7 @@ export interface Run {
   pid: number;
   stdout: () => string;
   stderr: () => string;
-  /** Resolves when `text` stands on either stream. */
+  /** Resolves when `text` appears on stdout or stderr. */
   says: (text: string) => Promise<void>;
   /** Exit code, or the signal that ended it. */
   ended: Promise<number | NodeJS.Signals>;
@@ -20,12 +20,12 @@ export interface Run {
 
 const live = new Set<ChildProcess>();
 
-/** Ends what a failed test left running. */
+/** Kills processes that a failed test left running. */
 export const endAll = (): void => {
   for (const child of live) child.kill("SIGKILL");
 };
 
-/** The real process. Nothing of this one's environment is handed on but where programs are found. */
+/** Spawns the CLI as a real process. It inherits only PATH from the environment. */
 export const fenceline = (
   args: readonly string[],
   env: Record<string, string> = {},
@@ -83,7 +83,7 @@ export const exec = (
     launcher,
   );
 
-/** Whether a process is there and not only waiting to be reaped. */
+/** Whether a process exists and is not a zombie. */
 export const isAlive = async (pid: number): Promise<boolean> => {
   const stat = await readFile(`/proc/${pid}/stat`, "utf8").catch(() => undefined);
   return stat !== undefined && !/\) [ZX] /.test(stat);

@@ -1,4 +1,4 @@
-/** The way to the coordinator where nobody names one. That it leads there is shown with real pods, in test/e2e. */
+/** Errors when reaching the coordinator without `--server`. test/e2e covers successful port forwarding with real pods. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -21,7 +21,7 @@ const words = [
 ];
 const release = () => cli([...words, ...installation.flags()]);
 
-it("without a replica that is ready it says so, and what else there is", async () => {
+it("reports that no replica is ready and suggests alternatives", async () => {
   await installation.remove("EndpointSlice", "fenceline-1", "fenceline-system");
   expect(await release()).toEqual({
     code: 6,
@@ -31,7 +31,7 @@ it("without a replica that is ready it says so, and what else there is", async (
   });
 });
 
-it("without the right to look it names the right, and the address to give instead", async () => {
+it("names the missing permission and suggests a --server address", async () => {
   installation.api.fault({ when: ({ request }) => request.path.includes("/endpointslices") }, async () => ({
     status: 403,
     headers: {},
@@ -44,7 +44,7 @@ it("without the right to look it names the right, and the address to give instea
   );
 });
 
-it("where the API server lets nobody through, it hands on why", async () => {
+it("reports the API server's error when port forwarding fails", async () => {
   const said = await release();
   expect(said).toMatchObject({ code: 6, stdout: "" });
   expect(said.stderr).toMatch(

@@ -8,7 +8,7 @@ export interface Said {
   stderr: string;
 }
 
-/** The command line within this process, for all that needs neither signals nor children. */
+/** Runs the CLI in the test process, for tests that need no signals or child processes. */
 export const cli = async (argv: readonly string[], more: Partial<CliDeps> = {}): Promise<Said> => {
   const said = { stdout: "", stderr: "" };
   const code = await runCli({

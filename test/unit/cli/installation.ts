@@ -1,4 +1,4 @@
-/** An API server in memory that holds what deploy/install.yaml puts there, by HTTPS for the command line. */
+/** An in-memory API server loaded with deploy/install.yaml and served over HTTPS for the CLI. */
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -35,7 +35,7 @@ const { cert, key } = makeCertificate({
 });
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-/** Each test of the file has a new one. */
+/** Registers hooks that give each test in the file a fresh installation. */
 export const memoryInstallation = () => {
   let folder: string;
   let installed: Manifest[];
@@ -146,7 +146,7 @@ export const memoryInstallation = () => {
       const at = pathOf({ apiVersion, kind, metadata: { name, ...(namespace && { namespace }) } });
       expect((await send(api.transport({ name: "people" }), "DELETE", `${at}/${name}`)).status).toBe(200);
     },
-    /** Flags that lead there. */
+    /** CLI flags that select this API server. */
     flags: () => ["--kubeconfig", path.join(folder, "kubeconfig")],
   };
 };

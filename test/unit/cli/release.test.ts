@@ -23,7 +23,7 @@ const release = (flags: readonly string[], text = "shop/orders") =>
 const force = ["--force", "--reason", "node is gone"];
 
 describe("release --force", { timeout: 30_000 }, () => {
-  it("takes the resource away, with the reason on record", async () => {
+  it("force-releases the resource and sends the reason", async () => {
     expect(await release(force)).toEqual({
       code: 0,
       stdout: "shop/orders: taken away from bob (token 42)\n",
@@ -39,12 +39,12 @@ describe("release --force", { timeout: 30_000 }, () => {
     ]);
   });
 
-  it("says so where nobody held it", async () => {
+  it("reports that the resource was not held", async () => {
     coordinator.on["force-release"] = () => ok({ released: false });
     expect(await release(force)).toMatchObject({ code: 0, stdout: "shop/orders: nobody held it\n" });
   });
 
-  it("a refusal is one line and 1", async () => {
+  it("exits 1 with one line when the request is rejected", async () => {
     coordinator.on["force-release"] = () => refusal("forbidden");
     expect(await release(force)).toEqual({
       code: 1,
@@ -53,7 +53,7 @@ describe("release --force", { timeout: 30_000 }, () => {
     });
   });
 
-  it("no answer is not a no: 6, and where to look", async () => {
+  it("exits 6 and suggests how to check when the outcome is unknown", async () => {
     coordinator.on["force-release"] = () => ({ status: 502, body: { error: "bad gateway" } });
     const said = await release(force);
     expect(said).toMatchObject({ code: 6, stdout: "" });
@@ -64,14 +64,14 @@ describe("release --force", { timeout: 30_000 }, () => {
     ["without --force", ["--reason", "x"], "--force is required"],
     ["without a reason", ["--force"], "--reason goes on record"],
     ["with controls in the reason", ["--force", "--reason", "a\u001bb"], "printable characters"],
-  ])("%s nothing is sent: one line and 2", async (_, flags, text) => {
+  ])("exits 2 and sends no request %s", async (_, flags, text) => {
     const said = await release(flags);
     expect(said.code).toBe(2);
     expect(said.stderr).toContain(text);
     expect(coordinator.calls).toEqual([]);
   });
 
-  it("needs a namespace, by itself or by -n", async () => {
+  it("requires a namespace in the argument or in -n", async () => {
     expect((await release(force, "orders")).code).toBe(2);
     expect((await release([...force, "-n", "shop"], "orders")).code).toBe(0);
   });

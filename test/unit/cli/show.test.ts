@@ -48,8 +48,8 @@ const lease = (notes: Record<string, string> = {}, renewTime = "2026-12-01T00:00
 
 const table = { namespaces: false, wide: false, paint: (_: unknown, text: string) => text, now };
 
-describe("one row", () => {
-  it("has holder and token from the Lease, whatever the status mirrors", () => {
+describe("resource table row", () => {
+  it("takes the holder and token from the Lease even if the status is stale", () => {
     const one = resourceView(
       resource({
         tokens: { granted: "41" },
@@ -62,7 +62,7 @@ describe("one row", () => {
     expect(one.state).toMatchObject({ expired: false, leaseExpiry: "2026-12-01T00:01:10.000000Z" });
   });
 
-  it("a free one has no holder", () => {
+  it("shows no holder for a free resource", () => {
     expect(cells(resourceView(resource(), undefined, now), table)).toEqual([
       "orders",
       "",
@@ -73,12 +73,12 @@ describe("one row", () => {
     ]);
   });
 
-  it("one whose lease has run out says so", () => {
+  it("marks an expired lease", () => {
     const late = resourceView(resource(), lease({}, "2026-12-01T00:00:44.000000Z"), now);
     expect(cells(late, table)[1]).toBe("user:abc/0f8fad5b-d9cb-469f-a165-70867728950e (expired)");
   });
 
-  it("the controller's word counts where this machine's clock is slow", () => {
+  it("uses the expiry reported by the controller when the local clock is behind", () => {
     const identity = "user:abc/0f8fad5b-d9cb-469f-a165-70867728950e";
     const holder = (display: string) => ({
       holder: { identity, display, token: "42", since: "2026-12-01T00:00:10.000000Z" },
@@ -87,7 +87,7 @@ describe("one row", () => {
     expect(resourceView(resource(holder("alice")), lease(), now).state.expired).toBe(false);
   });
 
-  it("one that is not ready names the condition that keeps it from being so, not another that fails beside it", () => {
+  it("names the condition that blocks readiness, ignoring other false conditions", () => {
     const condition = (type: string, status: string, reason: string, message: string) => ({
       type,
       status,
@@ -106,7 +106,7 @@ describe("one row", () => {
     );
   });
 
-  it("wide, and with namespaces, has what the heads say", () => {
+  it("matches the headings in wide output with namespaces", () => {
     const wide = { ...table, wide: true, namespaces: true };
     const one = resourceView(resource({ waiters: 3, boundary: { grantedMark: "40" } }), lease(), now);
     expect(cells(one, wide)).toHaveLength(heads(wide).length);
@@ -114,7 +114,7 @@ describe("one row", () => {
     expect(cells(one, wide)[0]).toBe("shop");
   });
 
-  it("texts of others move no cursor, in a table and in records", () => {
+  it("removes control characters from table, JSON and YAML output", () => {
     const hostile = "a\u001b[31m\u009b2J\r\nb\u202ec\u2028d";
     const one = resourceView(resource(), lease({ [leaseAnnotations.holderLabel]: hostile }), now);
     expect(cells(one, table)[1]).toBe("a [31m 2J b c d");
@@ -126,7 +126,7 @@ describe("one row", () => {
   });
 });
 
-describe("text", () => {
+describe("text formatting", () => {
   it.each([
     [0, "0s"],
     [-5, "0s"],
@@ -138,7 +138,7 @@ describe("text", () => {
     [9 * 3600, "9h"],
     [49 * 3600, "2d1h"],
     [400 * 86_400, "400d"],
-  ])("%i s is %s", (seconds, text) => expect(span(seconds)).toBe(text));
+  ])("formats %i s as %s", (seconds, text) => expect(span(seconds)).toBe(text));
 
   it.each([
     ["2026-12-01T00:00:00Z", 60],
@@ -147,12 +147,12 @@ describe("text", () => {
     ["yesterday", undefined],
     ["2026-13-01T00:00:00Z", undefined],
     [null, undefined],
-  ])("%s is a time, or none", (text, seconds) => {
+  ])("parses %s only if it is a valid timestamp", (text, seconds) => {
     const time = timeOf(text);
     expect(time === undefined ? undefined : secondsBetween(time, now)).toBe(seconds);
   });
 
-  it("columns are as wide as they must be, and lines end where the text does", () => {
+  it("sizes columns to their content without trailing spaces", () => {
     expect(
       columns([
         ["NAME", "HOLDER"],
@@ -162,7 +162,7 @@ describe("text", () => {
     ).toBe("NAME     HOLDER\norders\nb        日本\n");
   });
 
-  it("the last column is wrapped within the width of the terminal, and no word is cut", () => {
+  it("wraps the last column to the terminal width without splitting words", () => {
     const rows = [
       ["TYPE", "MESSAGE"],
       ["\u001b[31mReady\u001b[39m", "name its place in spec.boundary"],
@@ -174,7 +174,7 @@ describe("text", () => {
     expect(columns(rows, " ")).toContain("name its place in spec.boundary\n");
   });
 
-  it("colours are for people who look on and did not ask for none", () => {
+  it("uses colors only on a capable terminal without NO_COLOR", () => {
     const out = (isTTY: boolean) => ({ write: () => true, isTTY });
     expect(paintFor(out(true), {})("red", "x")).toBe("\u001b[31mx\u001b[39m");
     expect(paintFor(out(true), { NO_COLOR: "1" })("red", "x")).toBe("x");
@@ -182,25 +182,25 @@ describe("text", () => {
     expect(paintFor(out(false), {})("red", "x")).toBe("x");
   });
 
-  it("printable keeps what people write in any script", () => {
+  it("printable preserves non-ASCII text", () => {
     expect(printable("  naïve 日本 🙂 ")).toBe("naïve 日本 🙂");
   });
 });
 
-describe("what is typed", () => {
-  it("a resource with its namespace, or in that of the context", () => {
+describe("argument parsing", () => {
+  it("uses the context's namespace unless the resource name includes one", () => {
     expect(resourceNamed("shop/orders", "other")).toEqual({ namespace: "shop", name: "orders" });
     expect(resourceNamed("orders", "other")).toEqual({ namespace: "other", name: "orders" });
   });
 
   it.each(["", "/", "a/", "/b", "a/b/c", "A/b", "a/b\u001b", `a/${"b".repeat(254)}`])(
-    "%j is none",
+    "rejects the resource name %j",
     (text) => {
       expect(() => resourceNamed(text, "shop")).toThrow("write namespace/name");
     },
   );
 
-  it("an output is one that there is", () => {
+  it("accepts only known output formats", () => {
     expect(outputOf("json")).toBe("json");
     expect(outputOf(undefined)).toBeUndefined();
     expect(() => outputOf("xml")).toThrow("-o xml: give wide, json, yaml");
@@ -208,7 +208,7 @@ describe("what is typed", () => {
 });
 
 describe("crds", () => {
-  it("prints both definitions, and policies only where asked", () => {
+  it("prints the CRDs, and the policies only on request", () => {
     expect(crds(false)).toMatch(
       /name: fencedresources\.fenceline\.dev[\s\S]*---\n[\s\S]*name: fencedsequences\./,
     );

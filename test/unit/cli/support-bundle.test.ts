@@ -1,4 +1,4 @@
-/** The bundle of a cluster in which every place that can hold a secret holds one. */
+/** Collects a support bundle from a cluster with a canary secret in every field that could hold one. */
 import { beforeEach, expect, it } from "vitest";
 import { parse } from "yaml";
 import { json } from "../../../src/dev/memapi/status.ts";
@@ -150,7 +150,7 @@ const bundle = async () => {
   return said;
 };
 
-it("holds what a report needs, and no secret", async () => {
+it("includes the diagnostics and no secrets", async () => {
   const { stdout, stderr } = await bundle();
   expect(stderr).toBe("");
   expect(stdout).toMatch(/^# For a bug report .* Read it before you send it/);
@@ -185,7 +185,7 @@ it("holds what a report needs, and no secret", async () => {
   expect(metrics).toContain('fenceline_acquire_total{outcome="granted"} 7');
 });
 
-it("says what it could not read, and has the rest", async () => {
+it("lists unreadable sections and includes the rest", async () => {
   const refused = { kind: "Status", reason: "Forbidden", message: "you may not list sequences" };
   const isAsked = ({ request }: { request: { path: string } }) => request.path.includes("/fencedsequences");
   installation.api.fault({ when: isAsked }, async () => json(403, refused), 9);

@@ -1,4 +1,4 @@
-/** `fenceline exec --task` and `fenceline tasks`, as typed on a machine where `fenceline dev` runs. */
+/** Runs `fenceline exec --task` and `fenceline tasks` against a local `fenceline dev`. */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -35,7 +35,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** A program of the user: `program` runs with `say(text)` for its checkpoints. */
+/** Runs JavaScript as a task attempt. `program` can call `say(text)` to save a checkpoint. */
 const exec = (task: string, program: string, ...flags: string[]): Run => {
   const say = `const say = async (body) => {
     const answer = await fetch(process.env.FENCELINE_CHECKPOINT_URL, { method: "POST", body });
@@ -48,12 +48,12 @@ const exec = (task: string, program: string, ...flags: string[]): Run => {
 const tasks = (...words: string[]): Promise<Said> =>
   cli(["tasks", ...words], { env: { HOME: "/nonexistent", ...dev.env } });
 
-/** Without what changes from run to run. */
+/** Splits stdout into lines and normalizes column padding, which varies between runs. */
 const lines = ({ stdout }: Said): string[] =>
   stdout.split("\n").map((line) => line.replaceAll(/ {2,}/g, "  "));
 
 describe("exec --task", { timeout }, () => {
-  it("goes on from the last checkpoint until the task is done, and then refuses", async () => {
+  it("resumes from the last checkpoint and rejects attempts after the task has succeeded", async () => {
     const first = exec("shop/import", `await say("row 700"); process.exit(3)`);
     expect(await first.ended).toBe(3);
     expect(first.stdout()).toBe("204 \n");
@@ -77,7 +77,7 @@ describe("exec --task", { timeout }, () => {
     expect(third.stderr()).toContain("released token 3\n");
   });
 
-  it("a worker that was paused past its lease moves the task no more, and ends as lost", async () => {
+  it("rejects task updates from a worker paused past its lease and exits 122", async () => {
     const go = path.join(folder, "go");
     const late = exec(
       "shop/late",
@@ -109,7 +109,7 @@ describe("exec --task", { timeout }, () => {
     expect(existsSync(go)).toBe(true);
   });
 
-  it("whose task is cancelled is told by whom, and why", async () => {
+  it("reports who cancelled the task and why", async () => {
     const run = exec("shop/cancelled", "console.log('works'); setInterval(() => {}, 1000)");
     await run.says("works");
     expect(lines(await tasks("show", "shop/cancelled"))).toContainEqual(
@@ -122,7 +122,7 @@ describe("exec --task", { timeout }, () => {
     );
   });
 
-  it("who is asked to stop has not failed", async () => {
+  it("does not count termination by SIGTERM as a failure", async () => {
     const run = exec("shop/stopped", "await say('half'); setInterval(() => {}, 1000)");
     await run.says("204");
     run.child.kill("SIGTERM");
@@ -152,7 +152,7 @@ describe("exec --task", { timeout }, () => {
     expect(await exec("shop/suspended", "", "--skip-succeeded").ended).toBe(124);
   });
 
-  it("a command that is not there is a failure of the attempt", async () => {
+  it("fails the attempt when the command does not exist", async () => {
     const run = fenceline(["exec", "--task", "shop/typo", "--", "/no/such/command"], dev.env);
     expect(await run.ended).toBe(120);
     expect(JSON.parse((await tasks("show", "shop/typo", "-o", "json")).stdout)).toMatchObject({
@@ -161,7 +161,7 @@ describe("exec --task", { timeout }, () => {
   });
 });
 
-it("few checkpoints are written, the last one before the end, and the end before the right is given back", {
+it("coalesces checkpoints, then reports the outcome, then releases the lease", {
   timeout,
 }, async () => {
   await using coordinator = await startCoordinator();
@@ -171,7 +171,7 @@ it("few checkpoints are written, the last one before the end, and the end before
     "": () => ok(seen),
     begin: () => ok({ id: "x", checkpoint: { sequence: 7, value: "" } }),
     checkpoint: ({ body }: Received) => ok({ sequence: body["sequence"] }),
-    // The first answer gets lost: the same is said again.
+    // The first response is lost, so the request must be retried.
     end: () => {
       const first = isLost;
       isLost = false;
@@ -200,11 +200,11 @@ it("few checkpoints are written, the last one before the end, and the end before
 });
 
 describe("tasks", { timeout }, () => {
-  it("lists, cancels and retries, with the reason on record", async () => {
+  it("lists, cancels and retries a task, recording the reason", async () => {
     const program = `await say("half"); await say(""); await say("a\\0b"); await say(Buffer.from([0x61, 0xff])); process.exit(1)`;
     const run = exec("shop/decided", program);
     expect(await run.ended).toBe(1);
-    // What the next attempt could not use takes the place of nothing.
+    // Invalid checkpoints must not replace the stored one.
     expect(run.stdout().match(/^\d+/gm)).toEqual(["204", "400", "400", "400"]);
     expect(await tasks("cancel", "shop/decided", "--reason", "wrong file")).toMatchObject({
       code: 0,
@@ -238,7 +238,7 @@ describe("tasks", { timeout }, () => {
     expect(items).toContainEqual(expect.objectContaining({ task: "shop/decided", state: "Pending" }));
   });
 
-  it("says that a task waits because it is suspended", async () => {
+  it("explains that a pending task is suspended", async () => {
     expect(lines(await tasks("show", "shop/suspended"))).toContain(
       "State:  Pending (Created): no attempt begins until spec.suspend is false",
     );
@@ -252,14 +252,14 @@ describe("tasks", { timeout }, () => {
     [["reconcile", "shop/none", "--reason", "x"], 2, "--outcome is required: give Succeeded or Failed"],
     [["reconcile", "shop/none", "--outcome", "done"], 2, "--outcome done: give Succeeded or Failed"],
     [["list", "-o", "xml"], 2, "-o xml: give wide, json, yaml"],
-  ])("%j: one line and %i", async (words, code, text) => {
+  ])("rejects %j with exit code %i", async (words, code, text) => {
     const said = await tasks(...words);
     expect(said).toMatchObject({ code, stdout: "" });
     expect(said.stderr).toContain(text);
   });
 });
 
-it("decides nothing in fenceline dev while the environment names a cluster, as what is shown comes from there", async () => {
+it("sends decisions to the cluster in KUBECONFIG instead of fenceline dev, as read commands do", async () => {
   const env = { HOME: "/nonexistent", ...dev.env, KUBECONFIG: "/somewhere" };
   const reason = ["--reason", "it stands still"];
   for (const words of [
@@ -275,7 +275,7 @@ it("decides nothing in fenceline dev while the environment names a cluster, as w
     });
 });
 
-/** What stands in the column WHO: the name of this machine. */
+/** The value of the WHO column, which is the local host name. */
 const attemptOf = async (task: string): Promise<string> => {
   const { stdout } = await tasks("show", task, "-o", "json");
   const { attempts } = JSON.parse(stdout) as { attempts: { ownerName: string }[] };

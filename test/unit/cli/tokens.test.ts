@@ -18,7 +18,7 @@ const setUp = (expirationSeconds: number) => {
   return { requests, clock, tokens: makeTokens(client, "shop/worker", clock) };
 };
 
-it("a service account's token is asked for with our audience, and kept", async () => {
+it("requests a ServiceAccount token for the fenceline audience and caches it", async () => {
   const { requests, tokens } = setUp(3600);
   expect([await tokens(), await tokens()]).toEqual(["token-1", "token-1"]);
   expect(requests).toHaveLength(1);
@@ -29,7 +29,7 @@ it("a service account's token is asked for with our audience, and kept", async (
   });
 });
 
-it("a new one is fetched before the old one ends, also where less was granted than asked for", async () => {
+it("refreshes the token before expiry even if its lifetime is shorter than requested", async () => {
   const { clock, tokens } = setUp(600);
   await tokens();
   await clock.advance(479_000);

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(folder, { recursive: true }));
 
-describe("exec that was typed wrong", { timeout: 30_000 }, () => {
+describe("exec usage errors", { timeout: 30_000 }, () => {
   const to = ["exec", "--resource", "shop/orders", "--server", "https://127.0.0.1:1"];
   const base = () => [...to, "--token-file", file("token")];
 
@@ -85,7 +85,7 @@ describe("exec that was typed wrong", { timeout: 30_000 }, () => {
       "no cluster: /nonexistent/.kube/config",
     ],
     ["a bad account", () => [...to, "--service-account", "A/../b", "--", "true"], "write namespace/name"],
-  ])("%s: one line and 120", async (_, args, text) => {
+  ])("prints one line and exits 120 for %s", async (_, args, text) => {
     const said = await cli(args());
     expect(said.stderr).toContain(text);
     expect(said.stderr).toMatch(/^fenceline: [^\n]*\n$/);
@@ -105,7 +105,7 @@ it.each<[string, string[]]>([
   expect(said).toEqual({ code: 0, stdout: words.map((word) => `${word}\n`).join(""), stderr: "" });
 });
 
-describe("every other command that was typed wrong", { timeout: 30_000 }, () => {
+describe("usage errors of other commands", { timeout: 30_000 }, () => {
   it.each<[string, string[], string]>([
     ["no command", [], "no command given: see fenceline --help"],
     ["an unknown one", ["gett"], "unknown command 'gett' (Did you mean get?): see fenceline --help"],
@@ -114,29 +114,29 @@ describe("every other command that was typed wrong", { timeout: 30_000 }, () => 
     ["half a command", ["tasks"], "no command given: see fenceline tasks --help"],
     ["a misspelt fault", ["dev", "paus", "bob"], "there is no fenceline dev paus: see fenceline dev --help"],
     ["controller without configuration", ["controller"], "required option '--config <file>' not specified"],
-  ])("%s: one line and 2", async (_, args, text) => {
+  ])("prints one line and exits 2 for %s", async (_, args, text) => {
     const said = await cli(args);
     expect(said.stderr).toContain(text);
     expect(said.stderr).toMatch(/^fenceline: [^\n]*\n$/);
     expect(said).toMatchObject({ code: 2, stdout: "" });
   });
 
-  it("as a plugin it names itself so", async () => {
+  it("uses the name kubectl fence when run as a plugin", async () => {
     expect((await cli([], { plugin: true })).stderr).toContain("see kubectl fence --help");
     expect((await cli(["--help"], { plugin: true })).stdout).toContain("Usage: kubectl fence");
   });
 
-  it("help is no error", async () => {
+  it("exits 0 for --help", async () => {
     const said = await cli(["exec", "--help"]);
     expect(said).toMatchObject({ code: 0, stderr: "" });
     expect(said.stdout).toContain("--no-wait");
   });
 
-  it("version", async () => {
+  it("prints the version", async () => {
     expect(await cli(["version"])).toEqual({ code: 0, stdout: "fenceline 1.2.3\n", stderr: "" });
   });
 
-  it("controller hands its configuration on, and tells in one line why it could not begin", async () => {
+  it("passes --config to the controller and prints a startup error as one line", async () => {
     const controller = ({ config }: { config: string }) => Promise.reject(new Error(`bad\n${config}`));
     const said = await cli(["controller", "--config", "c.yaml"], { controller });
     expect(said).toMatchObject({ code: 1, stderr: "fenceline: bad c.yaml\n" });
