@@ -11,7 +11,7 @@ const versionOf = (): string => {
   return (JSON.parse(text) as { version: string }).version;
 };
 
-/** The agent stands beside every worker: it is begun without the command line and its libraries. */
+/** The agent runs in every worker pod, so it starts without loading the CLI and its libraries. */
 const agent = async (words: readonly string[]): Promise<void> => {
   const { env, stderr } = process;
   if (words[0] === "gate") {
@@ -35,7 +35,7 @@ const agent = async (words: readonly string[]): Promise<void> => {
   });
 };
 
-/** The API server that the configuration names, else that of the pod. */
+/** Uses the configured kubeconfig, or else the in-cluster configuration. */
 const apiServerOf = (
   { kubeconfig }: Pick<ControllerConfig, "kubeconfig">,
   env: NodeJS.ProcessEnv,
@@ -52,7 +52,7 @@ const processMetrics = async () =>
 
 const endInOrder = () => process.kill(process.pid, "SIGTERM");
 
-/** Runs the command that the arguments name, and leaves its exit code. */
+/** Runs the requested command and sets the exit code. */
 export const main = async (): Promise<void> => {
   const { env } = process;
   const [command, ...words] = process.argv.slice(2);
@@ -60,7 +60,7 @@ export const main = async (): Promise<void> => {
     return agent(words);
   }
   let serves = false;
-  // Who reads the output has read enough, as `head` does.
+  // EPIPE means that the reader, such as `head`, closed the pipe.
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
     if (error.code !== "EPIPE") throw error;
     if (serves) endInOrder();
@@ -81,7 +81,7 @@ export const main = async (): Promise<void> => {
     version: versionOf(),
     async controller({ config: file }) {
       serves = true;
-      // Only the long-running process has use for all that it is made of.
+      // Imported lazily because only the controller needs these modules.
       const [{ readControllerConfig }, { serve }, { loadKubeConfig }, { makeTransport }] = await Promise.all([
         import("./server/config.ts"),
         import("./server/serve.ts"),
@@ -135,6 +135,6 @@ export const main = async (): Promise<void> => {
       });
     },
   });
-  // What had begun before it failed would keep the process alive.
+  // Components that started before the failure would keep the process alive.
   if (serves && process.exitCode !== 0) process.exit();
 };

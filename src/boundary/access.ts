@@ -2,18 +2,18 @@ import type { ConditionReason } from "../api/names.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import type { Boundary } from "./port.ts";
 
-/** Why a boundary cannot be relied on, as the condition BoundaryGuarded says it. */
+/** Why a boundary is unusable, as reported in the BoundaryGuarded condition. */
 export interface BoundaryTrouble {
   reason: ConditionReason<"BoundaryGuarded">;
   message: string;
 }
 
 /**
- * The boundary that a resource names, as one replica sees it now.
+ * This replica's current access to a resource's boundary.
  *
- * - `none`: nothing compares tokens. Guarded at once.
- * - `ready`: `hash` stands for the Lease's uid, the spec and the credential that reach this very boundary.
- * - `unready`: it cannot be reached from here.
+ * - `none`: the resource has no boundary, so there is nothing to guard.
+ * - `ready`: `hash` covers the Lease's uid, the boundary spec and the credential in use.
+ * - `unready`: this replica cannot reach the boundary.
  */
 export type BoundaryAccess =
   | { kind: "none"; hash: undefined }
@@ -23,7 +23,7 @@ export type BoundaryAccess =
 export type ReadyBoundary = Extract<BoundaryAccess, { kind: "ready" }>;
 
 export interface FindOptions {
-  /** The credential is read now; else one that was read before will do. */
+  /** Read the credential again instead of using the cached one. */
   fresh?: boolean;
   signal?: AbortSignal;
 }

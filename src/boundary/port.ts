@@ -4,10 +4,12 @@ import type { BoundaryActivity } from "../core/task-retry.ts";
 import type { Token } from "../core/token.ts";
 
 /**
- * - `ok`: the mark stands at exactly this token of this attempt.
- * - `refused`: the mark is above, or at the same token of another attempt.
- * - `closed`: the boundary lost its past and lets nobody in until it is re-opened with this closing id.
- * - `unknown`: no answer, or none in time. The mark may or may not have moved.
+ * The result of raising the high-water mark.
+ *
+ * - `ok`: the mark is exactly this token and attempt.
+ * - `refused`: the mark is higher, or has the same token for another attempt.
+ * - `closed`: the boundary may have lost state, and rejects all tokens until it is reopened with this closing id.
+ * - `unknown`: the request failed or timed out. The mark may have changed.
  */
 export type Advance =
   | { outcome: "ok" }
@@ -16,53 +18,50 @@ export type Advance =
   | { outcome: "issuer_mismatch"; issuer: string }
   | { outcome: "unknown"; message: string };
 
-/** How many operations a boundary refused so far. */
+/** Cumulative counts of the operations that a boundary has rejected. */
 export interface Refusals {
   stale: bigint;
   missing: bigint;
 }
 
-/** The closing id of a boundary for which no cluster issued yet: it is opened before its first grant, and was never shut. */
+/** The closing id of a new boundary that has no issuer yet. It is opened before the first grant. */
 export const unissued = "unissued";
 
 export type Marks =
   | {
       outcome: "ok";
-      /** Highest token announced. */
+      /** The high-water mark of granted tokens. */
       granted: Token;
       refused: Refusals;
-      /** Set while closed. */
+      /** The closing id, set while the boundary is closed. */
       closing: string | undefined;
     }
   | { outcome: "missing" }
   | { outcome: "issuer_mismatch"; issuer: string }
-  /** The controller's login lacks its role; `command` gives it. */
+  /** The controller's database role is not a member of fenceline_issuer; `command` grants it. */
   | { outcome: "forbidden"; command: string }
   | { outcome: "unknown"; message: string };
 
 /**
- * What a look at the guard itself showed.
+ * The result of probing the guard.
  *
- * - `proven`: a stale and a missing token were refused just now, and no way past the guard is known.
- * - `open`: `message` says which way past the guard is open, and what closes it.
+ * - `proven`: it rejected a stale token and a missing token, and has no known bypass.
+ * - `open`: `message` describes a bypass and how to close it.
  */
 export type Verification =
-  | { outcome: "proven" /** Where that makes less true than `Fenced`. */; guarantee?: "Idempotent" }
+  | { outcome: "proven" /** Set if weaker than `Fenced`. */; guarantee?: "Idempotent" }
   | { outcome: "open"; message: string }
   | { outcome: "unknown"; message: string };
 
 export type Installed = { outcome: "ok" } | { outcome: "failed"; message: string };
 
-/**
- * `open`: intended, `sent` and on their way, or unknown. Of `unknown` ones somebody has to find out what became of them.
- */
+/** Side effect counts. `open` covers intended, `sent` (in flight) and `unknown` (needs reconciliation). */
 export interface OpenEffects {
   open: number;
   sent: number;
   unknown: number;
 }
 
-/** The place where tokens are compared. One per resource, made for one exact boundary spec. */
 /** The reconciliation of one side effect. */
 export interface EffectDecision {
   name: string;
@@ -70,24 +69,28 @@ export interface EffectDecision {
   decision: Decision;
 }
 
+/** The system that checks fencing tokens. Each instance serves one resource and one version of its boundary spec. */
 export interface Boundary {
-  /** Strict: only if `token` is above the mark, or the mark is exactly (token, holder). Never lowers, never opens. */
+  /**
+   * Succeeds only if `token` is above the high-water mark, or the mark is exactly (token, holder). Never lowers the
+   * mark or reopens the boundary.
+   */
   advance(token: Token, holder: HolderId, signal?: AbortSignal): Promise<Advance>;
   marks(signal?: AbortSignal): Promise<Marks>;
-  /** Opens it if it is still closed by `closing`, at max(mark, token) for `holder`. */
+  /** Reopens the boundary at max(mark, token) for `holder`, if its closing id is still `closing`. */
   reopen(token: Token, holder: HolderId | undefined, closing: string, signal?: AbortSignal): Promise<Advance>;
-  /** Tries it, without leaving a trace, and looks for ways around it. */
+  /** Probes the guard without changing data, and checks for bypasses. */
   verify(signal?: AbortSignal): Promise<Verification>;
-  /** Effects outside that have no known end; undefined where that cannot be asked. */
+  /** Counts side effects without a known outcome. Undefined if the query fails. */
   openEffects?: (options?: { withinMs?: number; signal?: AbortSignal }) => Promise<OpenEffects | undefined>;
   /** Returns each reconciliation once, so that the controller can emit an event for it. */
   takeDecisions?: (signal?: AbortSignal) => Promise<EffectDecision[]>;
   /** Unresolved side effects and checkpoints, with their tokens. Undefined if the query fails. */
   taskActivity?: () => Promise<BoundaryActivity | undefined>;
-  /** How many effects outside were done under these tokens, each once; undefined where that cannot be asked. */
+  /** Counts the distinct side effects completed under these tokens. Undefined if the query fails. */
   adoptedEffects?: (tokens: readonly Token[]) => Promise<number | undefined>;
-  /** How long ago a checkpoint was committed with its data, in milliseconds; undefined where there is none. */
+  /** Age of the last transactional checkpoint in milliseconds. Undefined if there is none. */
   checkpointMs?: (signal?: AbortSignal) => Promise<number | undefined>;
-  /** Installs or repairs the guard. Left out where that is left to people. */
+  /** Installs or repairs the guard. Omitted if the user manages the guard. */
   install?: (signal?: AbortSignal) => Promise<Installed>;
 }

@@ -24,7 +24,7 @@ const boundaryHash = (leaseUid: string, resource: ResourceSpec, through: string)
     .digest("hex")
     .slice(0, 40);
 
-/** A type without a driver is not served: a token that nobody compares must not look like one that somebody does. */
+/** A type without a driver is never ready, so that unchecked tokens cannot be mistaken for enforced ones. */
 export const makeBoundaries = (drivers: Drivers): Boundaries => ({
   async find(resource, leaseUid, options = {}) {
     const { type, advance } = resource.boundary;

@@ -32,7 +32,7 @@ const ended = (end: SendEnd, from = sent()): Effect<string> => {
 };
 const unknown = ended("unknown");
 
-describe("asked to send", () => {
+describe("a request to send an effect", () => {
   const compensated = decide(unknown, { state: "compensated", by: "ops", reason: "paid back" });
   test.each<[string, Effect<string> | undefined, Partial<SendRequest>, string, string?]>([
     ["never seen", undefined, {}, "send", "key-1"],
@@ -53,7 +53,7 @@ describe("asked to send", () => {
   });
 });
 
-test("what never left may be sent again under its key; an earlier send stays unknown", () => {
+test("an unprocessed send can be retried with the same key, and does not resolve an earlier unknown send", () => {
   const second = sent(unknown, { remembered: true });
   expect(ended("undone", second).state).toBe("unknown");
   expect(ended("undone").state).toBe("intended");
@@ -61,11 +61,11 @@ test("what never left may be sent again under its key; an earlier send stays unk
   expect(askToSend(corrected, { ...ask, again: true })).toMatchObject({ outcome: "send", key: "key-2" });
 });
 
-test("an answer that comes after the sender was given up still counts", () => {
+test("accepts a response that arrives after the sender was presumed dead", () => {
   expect(endSend(unknown, 0, "succeeded", "late")).toMatchObject({ state: "succeeded", answer: "late" });
 });
 
-test("done stays done, whatever is reported later", () => {
+test("a later response does not change a succeeded effect", () => {
   const second = sent(unknown, { remembered: true });
   const done = endSend(second, 0, "succeeded", "first");
   expect(done).toMatchObject({ state: "succeeded", answer: "first" });
@@ -75,7 +75,7 @@ test("done stays done, whatever is reported later", () => {
   });
 });
 
-test("only what is unknown is decided, and once", () => {
+test("only an unknown effect can be reconciled, and only once", () => {
   const decision = { state: "rejected", by: "ops", reason: "not in their books" } as const;
   const decided = decide(unknown, decision);
   expect(decided).toMatchObject({ state: "rejected", decision });
@@ -83,7 +83,7 @@ test("only what is unknown is decided, and once", () => {
   expect(decide(sent(), decision)).toBeUndefined();
 });
 
-test("an answer is stronger than a decision that it proves wrong, and who decided stays on record", () => {
+test("a late success overrides a reconciliation, which stays recorded", () => {
   const decided = decide(unknown, { state: "rejected", by: "ops", reason: "not in their books" });
   const late = decided && endSend(decided, 0, "succeeded", "ch_1");
   expect(late).toMatchObject({
@@ -93,7 +93,7 @@ test("an answer is stronger than a decision that it proves wrong, and who decide
   });
 });
 
-/** The other side acts on what arrives; where it honours keys it acts once for each, and says the same again. */
+/** A provider that executes every request. If it honors idempotency keys, it replays the response to a repeated key. */
 const makeOther = (honours: boolean) => {
   const said = new Map<string, SendEnd>();
   const other = {
@@ -109,8 +109,8 @@ const makeOther = (honours: boolean) => {
   return other;
 };
 
-/** Any order of asking, arriving, answering, dying and deciding. */
-test("one name acts once, however many ask, crash, decide and answer late", () => {
+/** Generates arbitrary orders of requests, deliveries, responses, crashes and reconciliations. */
+test("an effect executes at most once despite retries, crashes, reconciliations and late responses", () => {
   const send = fc.nat(3);
   const step = fc.oneof(
     fc.record({ kind: fc.constant("ask" as const), again: fc.boolean() }),
@@ -150,7 +150,7 @@ test("one name acts once, however many ask, crash, decide and answer late", () =
         if (one.kind === "arrive" && request?.isLost === false)
           request.answer ??= other.take(request.key, one.declines);
         if (one.kind === "decide" && effect?.state === "unknown") {
-          // Who decides has waited until nothing can arrive any more, and looked.
+          // The operator waits until no request is in flight, then checks the provider's records.
           for (const each of requests) each.isLost = true;
           const state = other.acts === 0 ? "rejected" : one.refunded ? "compensated" : "succeeded";
           effect = decide(effect, { state, by: "ops", reason: "their books" });

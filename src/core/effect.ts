@@ -16,24 +16,24 @@ import type { Token } from "./token.ts";
 
 export type EffectState = "intended" | "sent" | "succeeded" | "rejected" | "unknown" | "compensated";
 
-/** How a send ended. `undone`: surely nothing happened, and the same key may be sent again. */
+/** A send's outcome. `undone`: the request was certainly not processed, so the same key can be sent again. */
 export type SendEnd = "succeeded" | "rejected" | "undone" | "unknown";
 
 export interface Send {
-  /** By which the other side knows the effect. */
+  /** The idempotency key sent to the provider. */
   key: string;
   token: Token;
   sender: string;
-  /** Where the effect stood before this send. */
+  /** The effect's state before this send. */
   from: "intended" | "rejected" | "unknown";
-  /** When, by the sender's clock: for people. */
+  /** The send time on the sender's clock. */
   at?: string;
   /** How long after the first send of this key it may be resent, in milliseconds. Absent if it may not. */
   resendForMs?: number;
   end?: SendEnd;
 }
 
-/** What people or a probe found out about an effect that was unknown. */
+/** The outcome that an operator or probe determined for an unknown effect. */
 export interface Decision {
   state: "succeeded" | "rejected" | "compensated";
   by: string;
@@ -64,11 +64,11 @@ export interface SendRequest extends Fingerprint {
   sender: string;
   at?: string;
   resendForMs?: number;
-  /** A rejected effect is sent anew, maybe corrected. */
+  /** Send a rejected effect again, possibly with a corrected request. */
   again: boolean;
-  /** The other side still remembers the key of the first send. */
+  /** The provider still honors the idempotency key of the first send. */
   remembered: boolean;
-  /** Key of each series: a new one begins when a rejected effect is sent anew. */
+  /** Returns the idempotency key for a series of sends. Resending a rejected effect starts a new series. */
   keyOf: (series: number) => string;
 }
 
@@ -149,7 +149,7 @@ export const endSend = <Answer>(
   return { ...effect, ...kept, sends, state: end };
 };
 
-/** Somebody found out what became of an unknown effect. Undefined where it is not unknown: another one was faster. */
+/** Reconciles an unknown effect. Returns undefined if it is not unknown, for example because it was already resolved. */
 export const decide = <Answer>(effect: Effect<Answer>, decision: Decision): Effect<Answer> | undefined =>
   effect.state === "unknown" ? { ...effect, state: decision.state, decision } : undefined;
 

@@ -12,7 +12,7 @@ const held: Ballot = {
   renewTime: "2026-01-01T00:00:00.000000Z",
 };
 
-describe("the next move of a candidate", () => {
+describe("a leader election candidate", () => {
   const seen = sight(undefined, held, 15, at(1000));
 
   it.each([
@@ -36,24 +36,24 @@ describe("the next move of a candidate", () => {
   });
 });
 
-describe("a sighting", () => {
+describe("an observation of the leader Lease", () => {
   it.each([
     ["renewal", { renewTime: "2026-01-01T00:00:00.000001Z" }],
     ["holder", { holder: "third" }],
     ["Lease", { uid: "u2" }],
     ["duration", { durationSeconds: 20 }],
-  ])("starts anew with another %s", (_name, change) => {
+  ])("restarts on a different %s", (_name, change) => {
     const first = sight(undefined, held, 15, at(0));
     expect(sight(first, held, 15, at(14_000))).toBe(first);
     expect(sight(first, { ...held, ...change }, 15, at(14_000))?.since).toBe(14_000);
   });
 
-  it("gives a holder that wrote no duration the usual one, and knows nobody where there is none", () => {
+  it("defaults a missing duration, and is undefined without a holder", () => {
     expect(sight(undefined, { ...held, durationSeconds: undefined }, 15, at(0))?.termMs).toBe(15_000);
     expect(sight(undefined, { ...held, holder: "" }, 15, at(0))).toBeUndefined();
   });
 
-  it("never lets a Lease be taken that was renewed within its own duration", () => {
+  it("never allows takeover of a Lease that was renewed within its duration", () => {
     const step = fc.record({ ms: fc.integer({ min: 1, max: 20_000 }), renewed: fc.boolean() });
     fc.assert(
       fc.property(

@@ -1,33 +1,33 @@
 /**
- * Who leads? Decided on one plain Lease, by each candidate for itself and by its own monotonic time.
+ * Leader election on a plain Lease. Each candidate decides by its own monotonic clock.
  *
- * | Lease | seen by | move |
- * | --- | --- | --- |
- * | absent, nobody was seen holding it | a candidate | create |
- * | absent, a holder was seen within its term | a candidate | wait for the end of that term |
- * | terminating | a candidate | wait |
- * | no holder | a candidate | take |
- * | another holder, unchanged for its whole duration | a candidate | take |
- * | another holder | a candidate | wait |
- * | names us | us | renew: what became of a write without an answer is read here |
+ * | Lease | action |
+ * | --- | --- |
+ * | absent, no unexpired holder observed | create |
+ * | absent, an unexpired holder observed | wait until that lease expires |
+ * | terminating | wait |
+ * | no holder | take |
+ * | another holder, unchanged for the lease duration | take |
+ * | another holder | wait |
+ * | held by this candidate | renew; this also resolves a write with an unknown outcome |
  *
- * Leadership is never proof: it keeps two controllers from doing the same work, and every write of theirs carries its
- * own precondition. Somebody who deletes the Lease can make two leaders until the next renewal.
+ * Safety does not depend on leadership. It only avoids duplicate work, and every controller write has its own
+ * precondition. Deleting the Lease can cause two leaders until the next renewal.
  */
 import { after, type MonoTime } from "./time.ts";
 
-/** A Lease as an election reads it. */
+/** The Lease fields that leader election reads. */
 export interface Ballot {
   uid: string;
   terminating: boolean;
-  /** Empty or left out: nobody. */
+  /** Empty or omitted if there is no leader. */
   holder?: string | undefined;
   durationSeconds?: number | undefined;
   /** As text: only whether it changed matters. */
   renewTime?: string | undefined;
 }
 
-/** The last record that named a holder, and since when it has been the same. */
+/** The last record with a holder, and when it was first observed. */
 export interface Sighting {
   record: string;
   since: MonoTime;
@@ -35,8 +35,8 @@ export interface Sighting {
 }
 
 /**
- * What is known after a fresh read at `now`. As every renewal writes a time that was never there before, two reads of
- * the same record prove that nothing was renewed between them. An absent Lease leaves what was known.
+ * Updates the observation after a fresh read at `now`. Every renewal writes a unique time, so two identical reads prove
+ * that no renewal happened in between. An absent Lease keeps the previous observation.
  */
 export const sight = (
   previous: Sighting | undefined,
@@ -53,7 +53,7 @@ export const sight = (
 
 export type ElectionStep = "create" | "take" | "renew" | "wait";
 
-/** What `self` may do about the Lease that it has just read. */
+/** The next action of candidate `self`, given the Lease that it has just read. */
 export const nextStep = (
   ballot: Ballot | undefined,
   self: string,

@@ -24,7 +24,7 @@ const waiting: Hold = { state: "waiting" };
 const renewing: Hold = { state: "renewing" };
 const held: Hold = { state: "held", token: t42, sentAt: at(0), safeUntil: at(9_000) };
 const uncertain: Hold = { ...held, state: "uncertain" };
-/** What an answer to a request sent then makes of it. */
+/** The state after a successful response to a request sent at `sentAt`. */
 const heldSince = (sentAt: number): Hold => ({
   ...held,
   sentAt: at(sentAt),
@@ -85,18 +85,18 @@ describe("each state with each event", () => {
   });
 });
 
-describe("what others see", () => {
-  it("of a grant that came late: waiting, without any time", () => {
+describe("the reported state", () => {
+  it("is waiting, with no safe time, after a late grant", () => {
     expect(shownState(renewing)).toBe("waiting");
     expect(safeForMs(renewing, at(0))).toBe(0);
   });
-  it("of a hold: its state and the time that is left, never below 0", () => {
+  it("includes the remaining safe time, which is never negative", () => {
     expect(shownState(uncertain)).toBe("uncertain");
     expect(safeForMs(held, at(8_000))).toBe(1_000);
     expect(safeForMs(held, at(9_500))).toBe(0);
     expect(safeForMs(lost, at(0))).toBe(0);
   });
-  it("of a term: a tenth less, from when the request was sent", () => {
+  it("is safe for 90 percent of the lease duration from when the request was sent", () => {
     expect(safeUntil(at(500), 15_000)).toBe(14_000);
     expect(margin).toBe(0.1);
   });
@@ -116,7 +116,7 @@ const events: fc.Arbitrary<HoldEvent> = fc.oneof(
   fc.record({ kind: fc.constant("refused" as const), reason: fc.constantFrom("superseded", "forced") }),
 );
 
-/** Events in order of time; no answer comes before its request was sent. */
+/** Events in chronological order. No response precedes its request. */
 const histories = fc
   .array(fc.record({ event: events, pause: fc.integer({ min: 0, max: 6_000 }) }), { maxLength: 40 })
   .map((steps) => {
@@ -135,7 +135,7 @@ interface Step {
   now: MonoTime;
 }
 
-/** The first step of any history that breaks the rule; fast-check makes it small. */
+/** Returns the first violation of the rule, shrunk by fast-check. */
 const broken = (rule: (before: Hold, after: Hold, event: HoldEvent, now: MonoTime) => boolean) => {
   const walk = fc.property(histories, (history) => {
     let before: Hold = waiting;
@@ -155,14 +155,14 @@ const broken = (rule: (before: Hold, after: Hold, event: HoldEvent, now: MonoTim
 };
 
 describe("over any history", () => {
-  it("what is lost or released stays so", () => {
+  it("lost and released are final", () => {
     const found = broken(
       (before, next) => (before.state !== "lost" && before.state !== "released") || next === before,
     );
     expect(found).toBeUndefined();
   });
 
-  it("nobody relies on a right beyond sentAt + term, nor at a moment when it is over", () => {
+  it("a lease is never trusted beyond sentAt plus its duration, or after its deadline", () => {
     const found = broken((before, next, event, now) => {
       if (next.state !== "held" && next.state !== "uncertain") return true;
       if (event.kind !== "answered") return now < next.safeUntil;
@@ -173,7 +173,7 @@ describe("over any history", () => {
     expect(found).toBeUndefined();
   });
 
-  it("only the answer to a later request changes the deadline, and to that of its own term", () => {
+  it("only a response to a newer request changes the deadline, using that response's duration", () => {
     const found = broken((before, next, event) => {
       if (!("safeUntil" in before) || !("safeUntil" in next)) return true;
       if (event.kind !== "answered") return next.safeUntil === before.safeUntil;
@@ -183,14 +183,14 @@ describe("over any history", () => {
     expect(found).toBeUndefined();
   });
 
-  it("one hold never changes its token under the feet of whoever works with it", () => {
+  it("the token never changes while the lease is held", () => {
     const found = broken(
       (before, next) => !("safeUntil" in before) || !("token" in next) || next.token === before.token,
     );
     expect(found).toBeUndefined();
   });
 
-  it("what is held or uncertain is past its deadline nowhere", () => {
+  it("a held or uncertain lease is lost at its deadline", () => {
     const found = broken((before, next, _event, now) =>
       "safeUntil" in before && now >= before.safeUntil ? next.state === "lost" : true,
     );

@@ -1,5 +1,5 @@
 /**
- * The holder's side of one attempt: what it may still believe, by its own clock.
+ * The holder's state machine for one attempt, driven by its own monotonic clock.
  *
  * | state | answered | failed, late | deadline | refused | released |
  * | --- | --- | --- | --- | --- | --- |
@@ -9,12 +9,12 @@
  * | uncertain | held | uncertain | lost | lost | released |
  * | lost, released | final | | | | |
  *
- * A process that takes up what one before it was promised begins as `uncertain`. `renewing` is seen from outside as
- * `waiting`: a grant that arrives with less than half of the lease duration left is renewed before work starts (L2).
- * `safeUntil` is counted from the
- * moment the request was *sent*, so that no delay of an answer can stretch it. Of several answers that of the request sent
- * last counts, whichever came first: its term is the one that others wait for, also where it is shorter than the one
- * before. The deadline is judged before anything is answered, also before a late answer is believed.
+ * A process that resumes its predecessor's lease starts as `uncertain`. `renewing` is reported as `waiting`: a grant
+ * that arrives with less than half of the lease duration left is renewed before work starts (L2).
+ *
+ * `safeUntil` is measured from when the request was *sent*, so a delayed response cannot extend it. The response to the
+ * newest request wins regardless of arrival order, because contenders wait for its duration even if that is shorter.
+ * The deadline is checked before any event, including a late response.
  */
 import type { LossReason } from "./loss.ts";
 import { after, type MonoTime } from "./time.ts";
@@ -27,11 +27,14 @@ export type Hold =
   | { state: "lost"; reason: LossReason }
   | { state: "released" };
 
-/** What people and apps are shown. */
+/** The state reported to users and applications. */
 export type HoldState = "waiting" | "held" | "uncertain" | "lost" | "released";
 
 export type HoldEvent =
-  /** The coordinator granted or renewed `token` for a term; the request left at `sentAt`. A first term can be shorter than `configuredMs`. */
+  /**
+   * The coordinator granted or renewed `token` for a request sent at `sentAt`. The initial duration can be shorter than
+   * `configuredMs`.
+   */
   | { kind: "answered"; token: Token; sentAt: MonoTime; termMs: number; configuredMs?: number | undefined }
   /** A renewal failed, is late, or its outcome is unknown. */
   | { kind: "doubt" }
@@ -40,10 +43,10 @@ export type HoldEvent =
   /** Only time passed. */
   | { kind: "tick" };
 
-/** The share of a term that is given up for the difference of clock rates. */
+/** The fraction of the lease duration reserved for clock drift. */
 export const margin = 0.1;
 
-/** Until when a right answered for a request sent at `sentAt` may be relied on. */
+/** The deadline of a lease that was requested at `sentAt`. */
 export const safeUntil = (sentAt: MonoTime, termMs: number): MonoTime => after(sentAt, termMs * (1 - margin));
 
 /** The state that an event leads to at `now`. */
@@ -85,9 +88,9 @@ const extended = (
     : { state: "lost", reason: "deadline" };
 };
 
-/** How a hold is shown to people and apps. */
+/** Maps the internal state to the one reported to users and applications. */
 export const shownState = (hold: Hold): HoldState => (hold.state === "renewing" ? "waiting" : hold.state);
 
-/** Milliseconds for which the right is still safe at `now`; 0 where there is none. */
+/** Milliseconds for which the lease is still safe at `now`; 0 if it is not held. */
 export const safeForMs = (hold: Hold, now: MonoTime): number =>
   hold.state === "held" || hold.state === "uncertain" ? Math.max(0, hold.safeUntil - now) : 0;

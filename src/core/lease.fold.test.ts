@@ -1,4 +1,4 @@
-/** Decisions of core folded over whole histories: several coordinators with stale reads, one compare-and-set. */
+/** Property tests of whole histories: several coordinators with stale reads update one Lease by compare-and-set. */
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
@@ -63,7 +63,7 @@ interface Grant {
   holder: HolderId;
 }
 
-/** One Lease and one sequence as a server keeps them, and what each replica last read. */
+/** Models the server's Lease and sequence, and each replica's cache. */
 const makeStage = () => {
   let lease: LeaseView | undefined;
   let version = 0;
@@ -99,7 +99,7 @@ const makeStage = () => {
     };
   };
 
-  /** Applies a change computed from `read`, if that is still what is there. */
+  /** Applies a change computed from `read`, if that version is still current. */
   const write = (read: LeaseView, change: LeaseChange): boolean => {
     if (lease?.uid !== read.uid || lease.resourceVersion !== read.resourceVersion) return false;
     must(change.renewTime !== lease.renewTime, "each write has another time");
@@ -175,15 +175,15 @@ const makeStage = () => {
       const token = command.token === "own" ? own : grants.at(-1)?.token;
       if (token !== undefined) keep(command.kind, read, me, token);
     }
-    // What came of it is seen at once by this replica alone; the others go on with what they read.
+    // Only this replica sees the result immediately. The others keep their stale caches.
     caches[command.replica] = lease;
   };
 
   return { run, flaws, grants };
 };
 
-describe("any history of reads, grants, renewals, releases, take-aways and deletions", () => {
-  it("keeps I1, I2, I5 and I6", () => {
+describe("any history of reads, grants, renewals, releases, force-releases and deletions", () => {
+  it("preserves invariants I1, I2, I5 and I6", () => {
     fc.assert(
       fc.property(commands, (history) => {
         const stage = makeStage();
@@ -194,7 +194,7 @@ describe("any history of reads, grants, renewals, releases, take-aways and delet
     );
   });
 
-  it("does grant: the rules above are not kept by doing nothing", () => {
+  it("produces grants, so the invariants do not hold vacuously", () => {
     const most = fc
       .sample(commands, { numRuns: 200, seed: 1 })
       .map((history) => {

@@ -28,7 +28,7 @@ import { lastToken, noToken, type Token } from "./token.ts";
 const t = (value: bigint | number) => BigInt(value) as Token;
 const a = holderId("pod:a", "attempt-1");
 const b = holderId("pod:b", "attempt-2");
-/** The attempt of `a`, claimed by somebody else. */
+/** The attempt id of `a` under another identity. */
 const thief = holderId("pod:thief", "attempt-1");
 const now = wallTime(5_000n);
 
@@ -57,13 +57,13 @@ const free = view({ holder: undefined, note: undefined });
 const voided = view({ credit: { ...credit, uid: "another" } });
 
 describe("holder identities", () => {
-  it("join identity and attempt, and part again", () => {
+  it("combine an identity with an attempt id that can be extracted again", () => {
     expect(a).toBe("pod:a/attempt-1");
     expect(attemptOf(a)).toBe("attempt-1");
   });
 });
 
-describe("credit", () => {
+describe("a reserved token range", () => {
   const rows: [string, LeaseView, bigint][] = [
     ["under its own uid", view(), 41n],
     ["of another uid", voided, 0n],
@@ -151,7 +151,7 @@ describe("renew and release", () => {
     expect(renewal(lease, me, t(token))).toEqual(want);
   });
 
-  it("why somebody is not the holder", () => {
+  it("reports why an attempt is not the holder", () => {
     expect(lossReason(view({ ended: [{ holder: b, reason: "forced" }] }), b)).toBe("forced");
     expect(lossReason(view(), b)).toBe("superseded");
     expect(lossReason(voided, b)).toBe("deleted");
@@ -194,15 +194,15 @@ describe("the next token", () => {
     expect(spend(lease, t(floor))).toEqual(want);
   });
 
-  it("a block below what the Lease was lent comes from the past", () => {
+  it("detects a regression if a block starts below the Lease's ceiling", () => {
     expect(regressedBlock(view(), t(63))).toBe(true);
     expect(regressedBlock(view(), t(64))).toBe(false);
     expect(regressedBlock(voided, noToken)).toBe(false);
   });
 });
 
-describe("the time of a write", () => {
-  it("is now, and always another text than the last", () => {
+describe("renewTime", () => {
+  it("is the current time, but always later than the previous value", () => {
     expect(nextRenewTime(undefined, now)).toBe(now);
     expect(nextRenewTime(wallTime(4_999n), now)).toBe(now);
     expect(nextRenewTime(wallTime(5_000n), now)).toBe(5_001n);
@@ -210,8 +210,8 @@ describe("the time of a write", () => {
   });
 });
 
-describe("what a write says", () => {
-  it("a grant: holder, credit under this uid, one more transition, a short first term, the old holder ended", () => {
+describe("Lease updates", () => {
+  it("a grant sets the holder, token range and short initial duration, and ends the previous attempt", () => {
     expect(
       grant(view({ unclean: true, forced: "why" }), b, { token: t(42), ceiling: t(64) }, 3600, now, {
         pod: undefined,
@@ -232,7 +232,7 @@ describe("what a write says", () => {
     });
   });
 
-  it("a grant of a short resource has its whole duration at once", () => {
+  it("a grant uses the full lease duration if it is short", () => {
     expect(grant(free, b, { token: t(42), ceiling: t(64) }, 6, now, undefined).durationSeconds).toBe(6);
   });
 
@@ -240,7 +240,7 @@ describe("what a write says", () => {
     expect(grant(voided, a, { token: t(65), ceiling: t(128) }, 15, now, undefined).ended).toEqual([]);
   });
 
-  it("a renewal: the resource's duration, and else nothing but the time", () => {
+  it("a renewal changes only the duration and renewTime", () => {
     expect(renewed(view(), 60, now)).toEqual({
       holder: a,
       durationSeconds: 60,
@@ -255,11 +255,11 @@ describe("what a write says", () => {
     });
   });
 
-  it("a renewal never ends before what was promised, however terms change and answers get lost", () => {
+  it("a renewal never moves the expiry earlier, despite duration changes and lost responses", () => {
     const renewals = fc.array(
       fc.record({
         afterMs: fc.integer({ min: 0, max: 100_000 }),
-        /** From the write to when the replica that renews next saw it. */
+        /** Delay until the replica that handles the next renewal observes the write. */
         seenAfterMs: fc.integer({ min: 0, max: 5_000 }),
         wantedSeconds: fc.integer({ min: 3, max: 90 }),
       }),
@@ -279,7 +279,7 @@ describe("what a write says", () => {
     );
   });
 
-  it("a release: no holder, the credit stays, the attempt is remembered", () => {
+  it("a release clears the holder, keeps the token range and records the attempt", () => {
     expect(released(view(), now)).toMatchObject({
       holder: undefined,
       credit,
@@ -290,7 +290,7 @@ describe("what a write says", () => {
     });
   });
 
-  it("a take-away: unclean, with who and why", () => {
+  it("a force-release is unclean and records the user and reason", () => {
     expect(forced(view(), "ann: stuck", now)).toMatchObject({
       holder: undefined,
       credit,
@@ -301,7 +301,7 @@ describe("what a write says", () => {
     expect(forced(free, "ann", now).ended).toEqual([]);
   });
 
-  it("a drained Lease: holder and token stay, nothing is left to spend", () => {
+  it("draining keeps the holder and token, and discards unused tokens", () => {
     expect(drained(view(), now)).toMatchObject({
       holder: a,
       credit: { uid: "l1", token: 41n, ceiling: 41n },
@@ -309,7 +309,7 @@ describe("what a write says", () => {
     expect(drained(voided, now).credit).toEqual(voided.credit);
   });
 
-  it("a release keeps a take-away unclean until the next grant", () => {
+  it("a force-released Lease stays unclean until the next grant", () => {
     const taken = { ...free, unclean: true, forced: "ann" };
     expect(renewed(taken, 15, now)).toMatchObject({ unclean: true, forced: "ann" });
   });

@@ -1,18 +1,18 @@
 /**
- * What a Lease says, and what follows from it.
+ * Interprets a Lease and computes its updates. h is the calling attempt.
  *
- * | Lease | asked by | outcome |
+ * | Lease | operation | outcome |
  * | --- | --- | --- |
- * | absent, terminating | acquire | `absent`: make one without holder and credit, read again |
- * | not ours (no label) | any | `foreign`: left alone |
- * | format above ours | any | `newer`: not served |
- * | names the attempt under another identity | any | `forbidden` |
- * | names h, credit valid | acquire | `mine`: a renewal, then the boundary |
- * | h among the ended | acquire | `ended` with its reason |
- * | names another, or h with a void credit | acquire | `held` |
- * | names nobody | acquire | `free`, `clean` or not |
+ * | absent, terminating | acquire | `absent`: create one without a holder or token range, then read again |
+ * | unlabeled | any | `foreign`: not modified |
+ * | in a newer format | any | `newer`: not served |
+ * | has the attempt id under another identity | any | `forbidden` |
+ * | held by h, token range valid | acquire | `mine`: renew, then advance the boundary |
+ * | h is in `ended` | acquire | `ended` with its reason |
+ * | held by another attempt, or by h with an invalid range | acquire | `held` |
+ * | no holder | acquire | `free`, `clean` or not |
  *
- * Whether a `held` or unclean Lease may be taken yet is a question of time: see observation.ts.
+ * observation.ts decides when a `held` or unclean Lease can be taken over.
  */
 import type { LossReason } from "./loss.ts";
 import { noToken, type Token } from "./token.ts";
@@ -24,39 +24,39 @@ export type HolderId = `${string}/${string}`;
 export const holderId = (identity: string, attempt: string): HolderId => `${identity}/${attempt}`;
 export const attemptOf = (holder: HolderId): string => holder.slice(holder.lastIndexOf("/") + 1);
 
-/** An attempt that ended, as the Lease remembers it. */
+/** An ended attempt, as recorded in the Lease. */
 export interface EndedAttempt {
   holder: HolderId;
   reason: LossReason;
 }
 
-/** How many ended attempts a Lease remembers. Hygiene, not safety. */
+/** The number of ended attempts kept in a Lease. Safety does not depend on it. */
 export const endedKept = 8;
 
 /** The Lease format this code writes, and the highest it reads. */
 export const leaseFormat = 1;
 
-/** The seconds of a first term, until the first renewal: a grant whose answer was lost blocks nobody for longer. */
+/** Maximum lease duration until the first renewal. Limits how long a grant with a lost response blocks other callers. */
 export const firstTermSeconds = 15;
 
-/** Tokens that may still be spent by writes of this Lease: (token, ceiling]. Counts only under the Lease's own uid. */
+/** The reserved token range (token, ceiling] that this Lease can still grant. Valid only under the Lease's own uid. */
 export interface Credit {
   uid: string;
   token: Token;
   ceiling: Token;
 }
 
-/** What a holder wants people to see of it. Decides nothing. */
+/** Display information about a holder. The protocol does not use it. */
 export interface HolderNote {
   pod: string | undefined;
   label: string | undefined;
 }
 
-/** A Lease as the protocol reads it. Texts that decide nothing stay texts. */
+/** The Lease fields that the protocol reads. Informational values are not parsed. */
 export interface LeaseView {
   uid: string;
   resourceVersion: string;
-  /** Carries our label with this resource's name: everything since was written by us. */
+  /** The Lease has Fenceline's label for this resource, so its content was written by Fenceline. */
   ours: boolean;
   terminating: boolean;
   format: number;
@@ -66,20 +66,20 @@ export interface LeaseView {
   transitions: number;
   credit: Credit | undefined;
   ended: readonly EndedAttempt[];
-  /** The last loss was forced: the work may still run. */
+  /** The lease was force-released, so the previous holder may still be running. */
   unclean: boolean;
   /** Hash of the boundary that was guarded and advanced for this Lease; undefined stands for none. */
   boundary: string | undefined;
   note: HolderNote | undefined;
-  /** Who took it away by force and why, until the next grant. */
+  /** The user and reason of a force-release, kept until the next grant. */
   forced: string | undefined;
 }
 
-/** Credit that may be spent, or undefined where it is void: another uid wrote it, or somebody who is not us. [R] */
+/** The reserved token range; undefined if it was written under another uid, or the Lease is foreign or terminating. [R] */
 export const validCredit = (lease: LeaseView): Credit | undefined =>
   lease.ours && !lease.terminating && lease.credit?.uid === lease.uid ? lease.credit : undefined;
 
-/** The token that this Lease grants to its holder; none where the credit is void. */
+/** The holder's token, or `noToken` if the reserved token range is invalid. */
 export const grantedToken = (lease: LeaseView): Token => validCredit(lease)?.token ?? noToken;
 
 export type Claim =
@@ -92,24 +92,24 @@ export type Claim =
   | { kind: "held" }
   | { kind: "free"; clean: boolean };
 
-/** Can it be read at all? A terminating Lease would still accept a holder, so it counts as absent. */
+/** Why the Lease is unusable, if it is. A terminating Lease would still accept a holder, so it counts as absent. */
 const unreadable = (
   lease: LeaseView,
 ): Extract<Claim, { kind: "absent" | "foreign" | "newer" }> | undefined => {
   if (lease.terminating) return { kind: "absent" };
   if (!lease.ours) return { kind: "foreign" };
-  // Also one that is no number: what we cannot read, we do not serve.
+  // The negated comparison also rejects a format that is not a number.
   if (!(lease.format <= leaseFormat)) return { kind: "newer", format: lease.format };
   return undefined;
 };
 
-/** The attempt was made by another identity: it belongs to who made it. */
+/** Whether another identity already owns this attempt id. */
 const stolen = (lease: LeaseView, me: HolderId): boolean => {
   const same = (other: HolderId) => attemptOf(other) === attemptOf(me) && other !== me;
   return (lease.holder !== undefined && same(lease.holder)) || lease.ended.some((past) => same(past.holder));
 };
 
-/** What an attempt that asks for the resource finds (step 1 of acquire). */
+/** Classifies the Lease for an attempt that requests the resource (step 1 of acquire). */
 export const claim = (lease: LeaseView | undefined, me: HolderId): Claim => {
   if (lease === undefined) return { kind: "absent" };
   const unread = unreadable(lease);
@@ -130,14 +130,14 @@ export type Renewal =
   | { kind: "regressed"; ceiling: Token; reason: LossReason }
   | { kind: "newer"; format: number };
 
-/** How far above the Lease a caller's token may testify for a restore; beyond it the number is not believed. */
+/** How far a caller's token can exceed the Lease's and still be trusted as evidence of a restore. */
 export const believable = 2n ** 32n;
 
 /**
- * What an attempt that shows `token` still is, by a version read fresh [R] if the answer is anything but `renew`.
+ * Evaluates a renewal with `token`. Any result other than `renew` must be based on a fresh read. [R]
  *
- * `regressed`: the caller holds a token above all that this Lease ever granted, so the Lease went back in time. The
- * attempt is lost all the same, but nobody may be granted anything before the sequence stands above what was seen.
+ * `regressed`: the caller's token is above every token in this Lease, so the Lease was rolled back. The attempt is
+ * still lost, and no token may be granted until the sequence is raised above the observed one.
  */
 export const renewal = (lease: LeaseView, me: HolderId, token: Token): Renewal => {
   const unread = unreadable(lease);
@@ -151,14 +151,14 @@ export const renewal = (lease: LeaseView, me: HolderId, token: Token): Renewal =
     : { kind: "lost", reason };
 };
 
-/** Why `me` is not, or no longer, the holder by what the Lease remembers. */
+/** Why `me` is not the holder, according to the Lease. */
 export const lossReason = (lease: LeaseView, me: HolderId): LossReason => {
   const past = lease.ended.find((ended) => ended.holder === me);
   if (past !== undefined) return past.reason;
   return validCredit(lease) === undefined ? "deleted" : "superseded";
 };
 
-/** The part of a Lease that one of our writes decides. The rest (labels, foreign annotations) stays as it was read. */
+/** The Lease fields that an update sets. Labels and unrelated annotations are preserved. */
 export interface LeaseChange {
   holder: HolderId | undefined;
   durationSeconds: number;
@@ -174,7 +174,7 @@ export interface LeaseChange {
   forced: string | undefined;
 }
 
-/** A renewal that changes nothing commits nothing: each one writes a time text that nobody wrote before. */
+/** The API server does not commit a no-op update, so every renewal writes a unique time. */
 export const nextRenewTime = (last: WallTime | undefined, now: WallTime): WallTime =>
   (last === undefined || now > last ? now : last + 1n) as WallTime;
 
@@ -189,10 +189,10 @@ const join = (
 
 export type Spend =
   | { kind: "spend"; token: Token; ceiling: Token }
-  /** No usable credit: reserve a block above `atLeast`, after the Lease was read. [R] */
+  /** No reserved token is usable: reserve a block above `atLeast`, after reading the Lease. [R] */
   | { kind: "reserve"; atLeast: Token };
 
-/** The next token of this Lease (step 2), above `floor` in any case. */
+/** The Lease's next token (step 2 of acquire), always above `floor`. */
 export const spend = (lease: LeaseView, floor: Token): Spend => {
   const credit = validCredit(lease);
   if (credit === undefined) return { kind: "reserve", atLeast: floor };
@@ -203,16 +203,16 @@ export const spend = (lease: LeaseView, floor: Token): Spend => {
 };
 
 /**
- * How far a sequence is raised above everything seen when it went back in time and no boundary can testify: more than
- * anything that may have been granted between a backup and its restore.
+ * Tokens to skip after a rollback when no boundary has a reliable high-water mark. It must exceed the number of grants
+ * between a backup and its restore.
  */
 export const safetyJump = 2n ** 20n;
 
-/** A block that starts below what the Lease was ever lent comes from a sequence that went back in time. */
+/** A block that starts below the Lease's ceiling shows that the sequence was rolled back. */
 export const regressedBlock = (lease: LeaseView, base: Token): boolean =>
   base < (validCredit(lease)?.ceiling ?? noToken);
 
-/** The Lease that names `me` with a token of its own (step 3). */
+/** Grants the Lease to `me` with a new token (step 3 of acquire). */
 export const grant = (
   lease: LeaseView,
   me: HolderId,
@@ -251,14 +251,14 @@ const unchanged = (lease: LeaseView, now: WallTime): LeaseChange => ({
 });
 
 /**
- * Seconds for which a renewal holds: what the resource says now, and never less than is left of the term before, which was
- * first seen `ageMs` ago. So nobody believes longer than others wait, whichever answers were lost; and where the resource's
- * term was made shorter, the Lease's runs down to it.
+ * The duration of a renewal: the configured duration, but at least the remainder of the previous one, which was first
+ * observed `ageMs` ago. A holder therefore never trusts a lease for longer than contenders wait, even if responses are
+ * lost. A reduced duration takes effect gradually.
  */
 export const renewedSeconds = (lease: LeaseView, ageMs: number, durationSeconds: number): number =>
   Math.max(durationSeconds, Math.ceil((lease.durationSeconds ?? 0) - ageMs / 1000));
 
-/** The Lease renewed by its holder, for a term of {@link renewedSeconds}. */
+/** Renews the Lease for a duration from {@link renewedSeconds}. */
 export const renewed = (lease: LeaseView, durationSeconds: number, now: WallTime): LeaseChange => ({
   ...unchanged(lease, now),
   durationSeconds,
@@ -271,10 +271,10 @@ const vacated = (lease: LeaseView, reason: "released" | "forced", now: WallTime)
   note: undefined,
 });
 
-/** The Lease given back by its holder. Keeps the credit. */
+/** Releases the Lease and keeps its reserved token range. */
 export const released = (lease: LeaseView, now: WallTime): LeaseChange => vacated(lease, "released", now);
 
-/** The Lease taken away by an operator, `why` for the record: the work may still run, so the loss is unclean. */
+/** Force-releases the Lease and records `why`. The holder may still be running, so the loss is unclean. */
 export const forced = (lease: LeaseView, why: string, now: WallTime): LeaseChange => ({
   ...vacated(lease, "forced", now),
   unclean: true,
@@ -282,8 +282,8 @@ export const forced = (lease: LeaseView, why: string, now: WallTime): LeaseChang
 });
 
 /**
- * The Lease with nothing left to spend, so that the next grant has to reserve. Holder and token stay: what was granted
- * is not taken back, but nothing is handed out from a block that a restore may have brought back to life.
+ * Discards unused tokens so that the next grant must reserve a new block: after a restore, the old block may contain
+ * tokens that were already granted. The current holder and token are unchanged.
  */
 export const drained = (lease: LeaseView, now: WallTime): LeaseChange => {
   const credit = validCredit(lease);

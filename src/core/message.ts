@@ -1,4 +1,7 @@
-/** What an error says; anything may be thrown. Several addresses that were tried in vain say it by their code alone. */
+/**
+ * The message of any thrown value. Falls back to the code, because a failed connection to several addresses has no
+ * message.
+ */
 export const messageOf = (error: unknown): string => {
   if (!(error instanceof Error)) return String(error);
   return error.message || ("code" in error ? String(error.code) : error.name);

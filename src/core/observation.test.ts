@@ -28,7 +28,7 @@ const view = (over: Partial<LeaseView> = {}): LeaseView => ({
 
 const seen: Observation = observe(undefined, view(), 4, at(1_000));
 
-describe("since when a record stands", () => {
+describe("the expiry timer of a Lease", () => {
   const rows: [string, Partial<LeaseView>, number, boolean][] = [
     ["the same record", {}, 4, true],
     ["another version of the same record", { resourceVersion: "8" }, 4, true],
@@ -49,12 +49,12 @@ describe("since when a record stands", () => {
       expect(observe(seen, view(over), epoch, at(9_000)).since).toBe(stands ? 1_000 : 9_000);
     });
 
-  it("what was never seen begins now", () => {
+  it("starts at the first observation", () => {
     expect(observe(undefined, view(), 4, at(9_000)).since).toBe(9_000);
   });
 });
 
-describe("from when a Lease may be taken", () => {
+describe("the earliest takeover time of a Lease", () => {
   const patience = { durationSeconds: 30, lockDelaySeconds: 7, fenced: false };
   const held = { holder: "pod:a/1", durationSeconds: 15 } as const;
   const free = { holder: undefined, durationSeconds: 15 };
@@ -73,7 +73,7 @@ describe("from when a Lease may be taken", () => {
   });
 });
 
-it("no time that somebody wrote moves a moment of our own", () => {
+it("timestamps in the Lease do not shift the local observation time", () => {
   const walls = fc.bigInt({ min: 0n, max: 2n ** 60n }).map((value) => value as WallTime);
   fc.assert(
     fc.property(walls, walls, fc.nat(1e6), fc.nat(1e6), (before, later, first, second) => {

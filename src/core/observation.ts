@@ -1,23 +1,23 @@
 /**
- * When may a Lease be taken? Judged by this process's own monotonic time, never by a timestamp that somebody wrote.
+ * Decides when a Lease can be taken over, using this process's monotonic clock and never a stored timestamp.
  *
- * | record | free after |
+ * | record | available |
  * | --- | --- |
- * | a holder | its own duration, unchanged (plus lock-delay) |
- * | no holder, the loss unclean | one duration (plus lock-delay) |
- * | no holder, clean | at once |
+ * | has a holder | once unchanged for its own duration plus the lock delay |
+ * | no holder, unclean loss | after one lease duration plus the lock delay |
+ * | no holder, clean | immediately |
  *
- * Behind a `Fenced` boundary there is no lock-delay, and an unclean loss is as good as a clean one: whatever still runs
- * is refused where it matters. A changed record, and an interrupted watch, start the count anew: who was not looking
- * has seen nothing.
+ * With a `Fenced` boundary there is no lock delay and an unclean loss counts as clean, because the boundary rejects the
+ * previous holder's writes. The timer restarts when the record changes, and after a watch interruption, which could
+ * hide a renewal.
  */
 import type { LeaseView } from "./lease.ts";
 import { after, type MonoTime } from "./time.ts";
 
-/** The last record seen of one Lease, and since when. */
+/** A Lease's latest record and when it was first observed. */
 export interface Observation {
   record: string;
-  /** Which unbroken stretch of watching this was seen in. */
+  /** Identifies the uninterrupted watch period of this observation. */
   epoch: number;
   since: MonoTime;
 }
@@ -25,7 +25,7 @@ export interface Observation {
 const recordOf = (lease: LeaseView): string =>
   [lease.uid, lease.holder ?? "", lease.credit?.token ?? "", lease.renewTime ?? "", lease.unclean].join("|");
 
-/** What is known after looking at `lease` at `now`. */
+/** Updates the observation with `lease` as read at `now`. */
 export const observe = (
   previous: Observation | undefined,
   lease: LeaseView,
@@ -36,14 +36,14 @@ export const observe = (
   return previous?.record === record && previous.epoch === epoch ? previous : { record, epoch, since: now };
 };
 
-/** What the resource and its boundary say about waiting. */
+/** The resource and boundary settings that determine the wait before a takeover. */
 export interface Patience {
   durationSeconds: number;
   lockDelaySeconds: number;
   fenced: boolean;
 }
 
-/** The earliest moment at which the observed Lease may be taken. A clean, holderless one: at once. */
+/** The earliest time at which the Lease can be acquired. A cleanly released Lease is available immediately. */
 export const takeableAt = (
   observation: Observation,
   lease: Pick<LeaseView, "holder" | "durationSeconds">,
@@ -52,7 +52,7 @@ export const takeableAt = (
 ): MonoTime => {
   const delay = patience.fenced ? 0 : patience.lockDelaySeconds;
   if (lease.holder !== undefined) {
-    // A holder that wrote no duration gets what the resource says: unknown never means expired.
+    // A missing duration defaults to the resource's. It must never be treated as expired.
     const term = lease.durationSeconds ?? patience.durationSeconds;
     return after(observation.since, (term + delay) * 1000);
   }

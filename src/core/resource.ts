@@ -1,10 +1,10 @@
 import type { Token } from "./token.ts";
 
-/** What the boundary of a resource makes true. */
+/** The guarantee levels that a resource's boundary can provide. */
 export const guarantees = ["Fenced", "Idempotent", "Advisory"] as const;
 export type Guarantee = (typeof guarantees)[number];
 
-/** What the protocol needs of a FencedResource. Its status decides nothing but how long an unclean loss is waited out. */
+/** The FencedResource fields that the protocol uses. The status affects only the wait after an unclean loss. */
 export interface ResourceSpec {
   namespace: string;
   name: string;
@@ -24,11 +24,11 @@ export interface ResourceSpec {
     /** `None`, or a type in the boundary registry. */
     type: string;
     advance: "OnGrant" | "OnFirstWrite";
-    /** Canonical text of the whole section: what a hash of the boundary is made of. */
+    /** The canonical serialization of `spec.boundary`, used in the boundary hash. */
     text: string;
-    /** What people call it. */
+    /** The boundary's display name. */
     name: string;
-    /** Why the controller could not guard it when it last looked, and what to do. For people; it decides nothing. */
+    /** The cause and fix of the controller's last failure to guard the boundary. Used only in messages. */
     trouble?: string | undefined;
   };
 }

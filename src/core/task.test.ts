@@ -63,7 +63,7 @@ const cancel = decided({ action: "cancel" });
 
 const said = (by: number, holds = true) => ({ speaker: { owner: owner(by), holds } });
 
-/** The task after a message that it takes. */
+/** Applies a message that must change the task. */
 const taken = (task: Task, message: TaskMessage): Task => {
   const step = stepTask(task, message, now);
   if (step.outcome !== "changed") throw new Error(`${message.kind} is ${step.outcome}`);
@@ -157,12 +157,12 @@ describe("each message in each state", () => {
     });
     expect(found).toEqual(expected);
   });
-  test("and no other", () => {
+  test("every fixture is in the state that it represents", () => {
     for (const state of taskStates) expect(inState[state].state).toBe(state);
   });
 });
 
-test("a superseded attempt hears that its end does not count, and who watches its Job does not disturb", () => {
+test("rejects a superseded attempt's own outcome report, and ignores the controller's", () => {
   const task = after(begun(1), begun(2));
   const late = stepTask(task, ended(1, "Succeeded", said(1)), now);
   expect(late).toMatchObject({
@@ -172,13 +172,13 @@ test("a superseded attempt hears that its end does not count, and who watches it
   expect(stepTask(task, ended(1, "Succeeded"), now).outcome).toBe("unchanged");
 });
 
-test("who never held the resource, or was never an attempt, ends nothing", () => {
+test("rejects an outcome from a non-holder or an unknown attempt", () => {
   const task = after(begun(1));
   expect(stepTask(task, ended(1, "Moved", said(7, false)), now).outcome).toBe("refused");
   expect(stepTask(task, ended("job-9", "Failed"), now).outcome).toBe("refused");
 });
 
-test("a new run starts from the start, and so does each attempt where the task wants it", () => {
+test("discards the checkpoint on a new run, or when fromStart is set", () => {
   const done = after(begun(1), checkpoint(1, 9), ended(1, "Succeeded"));
   const next = stepTask(done, begun(2, { newRun: true }), now);
   expect(next).toMatchObject({ task: { state: "Leased", checkpoint: undefined } });
@@ -189,7 +189,7 @@ test("a new run starts from the start, and so does each attempt where the task w
   });
 });
 
-test("twenty attempts that lost their place are no failure, and the last ten are remembered", () => {
+test("does not count twenty moved attempts as failures, and keeps the last ten", () => {
   const moves = Array.from({ length: 20 }, (_, at) => [begun(at + 1), ended(at + 1, "Moved")]).flat();
   const task = after(...moves);
   expect(task).toMatchObject({ state: "Pending", failures: 0, attemptsStarted: 20 });
@@ -198,11 +198,8 @@ test("twenty attempts that lost their place are no failure, and the last ten are
   );
 });
 
-/**
- * Two attempts at a time that take the resource from one another, two controllers that act on what they saw earlier, and
- * an operator, in any order.
- */
-test("whatever comes in whatever order, one attempt counts, and an end stays", () => {
+/** Interleaves two competing attempts, two controllers with stale snapshots, and an operator. */
+test("in any message order, at most one attempt is current and final states persist", () => {
   const attempt = fc.nat(1);
   const outcome = fc.constantFrom("Succeeded" as const, "Failed" as const, "Moved" as const);
   const step = fc.oneof(
@@ -261,7 +258,7 @@ test("whatever comes in whatever order, one attempt counts, and an end stays", (
       broken.clear();
       let task = newTask;
       let granted = 0;
-      /** The token that the Lease names, and those that the two attempts were granted. */
+      /** The Lease's current token. `tokens` has the token last granted to each attempt. */
       let leased = 0;
       const tokens = [0, 0];
       const snapshots = [newTask, newTask];
@@ -282,7 +279,7 @@ test("whatever comes in whatever order, one attempt counts, and an end stays", (
         if (by === 0) return undefined;
         if (one.kind === "checkpoint") return checkpoint(by, one.sequence, holds);
         if (one.kind === "end") return ended(by, one.outcome, said(by, holds));
-        // Who does not hold the resource is refused before the task is asked.
+        // The coordinator rejects a non-holder before the message reaches the task.
         if (one.kind !== "begin" || !holds) return undefined;
         return begun(by, { newRun: one.newRun, openEffects: one.openEffects });
       };
@@ -340,10 +337,10 @@ test("whatever comes in whatever order, one attempt counts, and an end stays", (
   );
 }, 120_000);
 
-describe("an attempt whose lease ran out says that it is done", () => {
+describe("success reported by an attempt whose lease expired", () => {
   const moved = after(begun(5), ended(5, "Moved"), planned("job-6"));
 
-  test("it counts while nobody has taken over", () => {
+  test("is accepted if no other attempt has taken over", () => {
     const done = stepTask(moved, ended(5, "Succeeded", said(5)), now);
     expect(done).toMatchObject({ outcome: "changed", task: { state: "Succeeded" } });
   });
@@ -352,7 +349,7 @@ describe("an attempt whose lease ran out says that it is done", () => {
     ["cancelled it", cancel],
     ["had to look", begun(7), ended(7, "Moved", { openEffects: 1 })],
   ])(
-    "it is refused once an operator %s and began the task anew; later ones are not",
+    "is rejected after an operator %s and retried the task, without affecting later attempts",
     (_name, ...messages) => {
       const anew = [...messages, retry].reduce(taken, moved);
       const last = Number(anew.generation);
@@ -364,7 +361,7 @@ describe("an attempt whose lease ran out says that it is done", () => {
     },
   );
 
-  test("it is refused once it does not hold the resource, or another one has begun", () => {
+  test("is rejected once the attempt is no longer the holder or another has started", () => {
     expect(stepTask(moved, ended(5, "Succeeded", said(5, false)), now).outcome).toBe("stale");
     const taken = stepTask(moved, begun(6), now);
     if (taken.outcome !== "changed") throw new Error(taken.outcome);

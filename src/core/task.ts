@@ -28,17 +28,17 @@ export const taskStates = [
 export type TaskState = (typeof taskStates)[number];
 
 /**
- * `Moved`: it lost its place (lease, node, pod), which says nothing about the work and does not count as a failure.
- * `Unknown`: it had ended its work, and nobody saw how.
+ * - `Moved`: the attempt lost its lease, node or pod. This does not count as a failure.
+ * - `Unknown`: the attempt ended, but its outcome was not observed.
  */
 export const attemptOutcomes = ["Succeeded", "Failed", "Moved", "Unknown"] as const;
 export type AttemptOutcome = (typeof attemptOutcomes)[number];
 
 export interface AttemptEnd {
   outcome: AttemptOutcome;
-  /** One word for programs, as `ExitCode` or `Superseded`. */
+  /** A machine-readable reason, such as `ExitCode` or `Superseded`. */
   reason: string;
-  /** Effects outside of which nobody knows what became. */
+  /** The number of side effects with an unknown outcome. */
   openEffects: number;
   /** Set if the application exited 0 after it was told to stop: the cause, such as `PodDeleted`. */
   interruption?: string | undefined;
@@ -54,33 +54,33 @@ export interface AttemptEvidence {
   checkpointTokens?: readonly Token[];
 }
 
-/** One holder's try: where two pods of one Job start, each is an attempt with a token of its own. */
+/** One holder's execution of a task. Two pods of the same Job are separate attempts with separate tokens. */
 export interface TaskAttempt {
-  /** Name of its Job, or its caller's own. */
+  /** The Job name, or an id chosen by the caller. */
   id: string;
   start: WallTime;
   /** Undefined until it holds the resource. */
   held?: TaskHolder | undefined;
   end?: (AttemptEnd & { time: WallTime }) | undefined;
-  /** What it said of the task while it held the resource. What is only repeated is not counted. */
+  /** Updates accepted while the attempt held the resource, excluding duplicates. */
   checks: number;
-  /** What it said when it did not count any more. */
+  /** Updates rejected after the attempt stopped being current. */
   refusals: number;
 }
 
 export interface TaskHolder {
   owner: HolderId;
-  /** What people call it: its label, else its pod. */
+  /** The display name: the holder's label, or else its pod name. */
   name?: string | undefined;
   token: Token;
 }
 
-/** An attempt that speaks for itself, and must hear where that does not count. */
+/** The attempt that sent a message itself. Unlike the controller, it is notified if the message is stale. */
 export interface Speaker {
   owner: HolderId;
-  /** The Lease names it, with this token. */
+  /** Whether the sender holds the Lease with this token. */
   holds: boolean;
-  /** When that ends unless renewed. For people. */
+  /** When the lease expires unless it is renewed. */
   leaseEnds?: WallTime | undefined;
 }
 
@@ -90,7 +90,7 @@ export interface Checkpoint {
   token: Token;
 }
 
-/** Who decided it, and why. */
+/** The user and reason of an operator's decision. */
 export interface TaskDecision {
   by: string;
   reason: string;
@@ -99,30 +99,30 @@ export interface TaskDecision {
 export interface Task {
   state: TaskState;
   reason: string;
-  /** With a reason of {@link blockReasons}: what is in the way. */
+  /** The detail message for a reason in {@link blockReasons}. */
   refusal?: string | undefined;
   generation: Token;
-  /** When the lease of the attempt that counts ends unless renewed, as it was when that one last spoke. */
+  /** The current attempt's lease expiry as of its last update. */
   leaseEnds?: WallTime | undefined;
-  /** The task was last begun anew after the attempt with this token. */
+  /** The last token before the current run started. */
   begunAfter: Token;
-  /** Ends that count, since then. */
+  /** Failed attempts in the current run. */
   failures: number;
   /** Consecutive attempts that ended without success and without a new checkpoint. */
   attemptsWithoutProgress: number;
   /** Tokens with unresolved side effects. They outlive the records in `attempts`. */
   effectTokens: readonly Token[];
   attemptsStarted: number;
-  /** The newest last; older ones are only counted. */
+  /** The most recent attempts, oldest first. */
   attempts: readonly TaskAttempt[];
   checkpoint?: Checkpoint | undefined;
-  /** Messages of attempts that did not count any more, over all attempts. */
+  /** Total updates rejected from attempts that were no longer current. */
   refusals: number;
-  /** What an operator did last. The attempt of `generation`, and those before it, do not count any more. */
+  /** The last operator action. It invalidates attempts with tokens up to and including `generation`. */
   decision?: (TaskDecision & { action: TaskChoice["action"]; time: WallTime; generation: Token }) | undefined;
 }
 
-/** What keeps an attempt from going on: each is a reason of the task, and of an event. */
+/** Reasons why an attempt is blocked, used in both the task's status and its events. */
 export const blockReasons = [
   "JobRefused",
   "PodMissing",
@@ -136,7 +136,7 @@ export interface Block {
   message: string;
 }
 
-/** How many attempts a task remembers. */
+/** The number of attempts kept in the status. */
 export const attemptsKept = 10;
 
 export const newTask: Task = {
@@ -154,45 +154,45 @@ export const newTask: Task = {
 
 export type TaskChoice =
   | { action: "cancel" }
-  /** `fromStart` forgets the checkpoint. */
+  /** `fromStart` discards the checkpoint. */
   | { action: "retry"; fromStart: boolean }
   | { action: "reconcile"; outcome: "Succeeded" | "Failed" };
 
 export type TaskMessage =
   /** Writes the state that was recovered from a backup to the status. */
   | { kind: "restored" }
-  /** A Job is about to be made. */
+  /** A Job is about to be created. */
   | { kind: "planned"; id: string }
-  /** An open attempt cannot go on; without `why`: one that waits for the resource can after all. */
+  /** An open attempt is blocked or, without `why`, no longer blocked. */
   | {
       kind: "blocked";
       id: string;
-      /** Left out for an attempt that never held the resource. */
+      /** Omitted if the attempt never held the resource. */
       token?: Token | undefined;
       why: Block | undefined;
     }
-  /** An attempt holds the resource and asks whether it may work. */
+  /** An attempt has acquired the resource and requests permission to start. */
   | ({
       kind: "begun";
       id: string;
-      /** It was asked for from outside: where the task has ended, this is a new run. */
+      /** The attempt was started externally. If the task has finished, it starts a new run. */
       newRun: boolean;
-      /** How far attempts before it came is forgotten. */
+      /** Discard the checkpoint of earlier attempts. */
       fromStart: boolean;
-      /** The work starts at once, and nobody will say so. */
+      /** Work starts immediately, and no `working` message follows. */
       working: boolean;
       leaseEnds?: WallTime | undefined;
     } & TaskHolder &
       AttemptEvidence)
-  /** Its Job was seen to work. */
+  /** The controller observed the attempt's application running. */
   | { kind: "working"; token: Token }
   | ({ kind: "checkpoint"; speaker: Speaker } & Checkpoint)
   | ({
       kind: "ended";
       id: string;
-      /** Left out for an attempt that never held the resource. */
+      /** Omitted if the attempt never held the resource. */
       token?: Token | undefined;
-      /** Left out where its Job was seen to end. */
+      /** Omitted if the controller derived the outcome from the Job. */
       speaker?: Speaker | undefined;
     } & AttemptEnd &
       AttemptEvidence &
@@ -200,13 +200,13 @@ export type TaskMessage =
   | { kind: "decided"; decision: TaskDecision; choice: TaskChoice };
 
 export type TaskStep =
-  /** To be written on condition that nothing else was. */
+  /** Write `task` conditionally on the version that was read. */
   | { outcome: "changed"; task: Task }
-  /** It was done already, and may be said again. */
+  /** The message was already applied. Repeating it is safe. */
   | { outcome: "unchanged" }
-  /** The sender's attempt does not count any more; `task` has that on record. */
+  /** The sender is no longer the current attempt. `task` records the rejection. */
   | { outcome: "stale"; task: Task }
-  /** Not in this state. */
+  /** The message is not valid in the current state. */
   | { outcome: "refused" };
 
 const changed = (task: Task): TaskStep => ({
@@ -250,7 +250,7 @@ const begun = (task: Task, message: Extract<TaskMessage, { kind: "begun" }>, now
   if (token < task.generation) return stale(task, own);
   if (token === task.generation) return own >= 0 && isWorking(task) ? unchanged : refused;
   if (task.state === "NeedsReconciliation") return refused;
-  // A late pod of an attempt that has ended does not ask for anything new.
+  // A late pod of an ended attempt must not start a new run.
   if (hasEnded(task) && (!newRun || task.attempts.some((attempt) => attempt.id === id))) return refused;
   const superseded: Task = {
     ...task,
@@ -315,15 +315,15 @@ const ended = (task: Task, message: EndMessage, now: WallTime): TaskStep => {
       : indexOfToken(task, token, speaker?.owner);
   const own = task.attempts[index];
   if (own === undefined) return refused;
-  // Given up because its lease ran out, and done all the same before anybody took over or decided otherwise.
+  // An attempt marked Moved after its lease expired can still succeed, until a takeover or an operator's decision.
   const isLate = task.state === "Pending" && token === task.generation && own.end?.outcome === "Moved";
   const isClosed = token === task.decision?.generation;
   const isRevived = isLate && !isClosed && speaker?.holds === true && outcome === "Succeeded";
   if (own.end !== undefined && !isRevived)
     return speaker === undefined || own.end.outcome === outcome ? unchanged : stale(task, index);
-  // Who lost the resource may say so, and nothing else of its end.
+  // An attempt that lost the lease can only report Moved.
   if (speaker?.holds === false && outcome !== "Moved") return stale(task, index);
-  // Without the resource no work was done, whatever became of its pod.
+  // An attempt that never held the resource did no work, regardless of its pod's status.
   const isIdle = token === undefined && outcome !== "Failed";
   const end: AttemptEnd = { outcome: isIdle ? "Moved" : outcome, reason, openEffects, interruption };
   const checks = own.checks + (speaker?.holds === true ? 1 : 0);
@@ -332,7 +332,7 @@ const ended = (task: Task, message: EndMessage, now: WallTime): TaskStep => {
   return changed(counts ? concludeAttempt(recorded, end, message) : recorded);
 };
 
-/** What an operator makes of it; undefined where that is not his to decide. */
+/** Applies an operator's action. Returns undefined if the current state does not allow it. */
 const decided = (task: Task, choice: TaskChoice): Task | undefined => {
   switch (choice.action) {
     case "cancel":
@@ -356,7 +356,7 @@ const decided = (task: Task, choice: TaskChoice): Task | undefined => {
   }
 };
 
-/** What a message makes of a task; `task` is as it was read, and what is written replaces exactly that. */
+/** Applies a message to a task. The result must replace exactly the version of `task` that was read. */
 export const stepTask = (task: Task, message: TaskMessage, now: WallTime): TaskStep => {
   switch (message.kind) {
     case "restored":

@@ -11,7 +11,7 @@ declare const wall: unique symbol;
 /** Milliseconds on this process's own monotonic clock, counting suspension where the platform can. */
 export type MonoTime = number & { readonly [mono]: true };
 
-/** Microseconds since the Unix epoch, as this machine believes. */
+/** Microseconds since the Unix epoch on this machine's wall clock. */
 export type WallTime = bigint & { readonly [wall]: true };
 
 export const monoTime = (ms: number): MonoTime => ms as MonoTime;
@@ -20,5 +20,5 @@ export const wallTime = (microseconds: bigint): WallTime => microseconds as Wall
 /** `time` moved by `ms`; negative moves back. */
 export const after = (time: MonoTime, ms: number): MonoTime => (time + ms) as MonoTime;
 
-/** Milliseconds from `start` to `end`; negative where `end` comes first. */
+/** Milliseconds from `start` to `end`; negative if `end` is earlier. */
 export const elapsed = (start: MonoTime, end: MonoTime): number => end - start;

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { defaultRenewInterval, renewAfterMs, timingProblem } from "./timing.ts";
 
-describe("timings that fit", () => {
+describe("lease timing validation", () => {
   const cases: [number, number, RegExp | undefined][] = [
     [15, 5, undefined],
     [3, 1, undefined],
@@ -15,7 +15,7 @@ describe("timings that fit", () => {
       expect(said ?? "").toMatch(problem ?? /^$/);
     });
 
-  it("the default interval fits every duration that is allowed", () => {
+  it("the default interval is valid for every allowed duration", () => {
     for (let durationSeconds = 3; durationSeconds <= 3600; durationSeconds += 1)
       expect(
         timingProblem({ durationSeconds, renewIntervalSeconds: defaultRenewInterval(durationSeconds) }),
@@ -23,16 +23,16 @@ describe("timings that fit", () => {
   });
 });
 
-it("a renewal is due at the interval, and by a third of the term at the latest", () => {
+it("a renewal is due after the interval, or a third of the lease duration if that is sooner", () => {
   const of = (durationSeconds: number, renewIntervalSeconds: number) => ({
     durationSeconds,
     renewIntervalSeconds,
   });
   expect(renewAfterMs(15, of(15, 5))).toBe(5000);
   expect(renewAfterMs(15, of(15, 2))).toBe(2000);
-  // The first term of a long lease is short.
+  // A long lease has a short initial duration.
   expect(renewAfterMs(15, of(3600, 1200))).toBe(5000);
-  // One that runs down to a shorter one is renewed by its own length.
+  // While a reduced duration takes effect, renewals follow the remaining duration.
   expect(renewAfterMs(60, of(3, 1))).toBe(20_000);
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 3600 }), fc.integer({ min: 1, max: 1200 }), (term, interval) => {

@@ -1,4 +1,4 @@
-/** Durations that fit together, and the words for those that do not. */
+/** Defaults and validation for lease durations and renewal intervals. */
 
 export interface Timings {
   durationSeconds: number;
@@ -9,8 +9,8 @@ export interface Timings {
 export const defaultRenewInterval = (durationSeconds: number): number => Math.floor(durationSeconds / 3);
 
 /**
- * One sentence that says what does not fit, or undefined. The API server checks the same by CEL; what is no duration at
- * all does not get as far as here.
+ * Returns an error message if the renewal interval is too long. The API server enforces the same rule with CEL.
+ * Malformed durations are rejected before this point.
  */
 export const timingProblem = ({ durationSeconds, renewIntervalSeconds }: Timings): string | undefined => {
   if (3 * renewIntervalSeconds > durationSeconds)
@@ -19,8 +19,9 @@ export const timingProblem = ({ durationSeconds, renewIntervalSeconds }: Timings
 };
 
 /**
- * Milliseconds until the next renewal of a term: what the resource asks for, and at most a third of the term. A term that is
- * longer than the resource's runs down to it by whole seconds, which renewals that follow one another closely would keep up.
+ * Milliseconds until the next renewal: the configured interval, capped at a third of the granted duration. A duration
+ * above the configured one always uses a third, because it shrinks in whole seconds and frequent renewals would keep
+ * rounding it up.
  */
 export const renewAfterMs = (
   termSeconds: number,

@@ -31,7 +31,7 @@ describe("tokens as text", () => {
       expect(parseToken(text)).toBe(want);
     });
 
-  it("come back exactly, whatever their size", () => {
+  it("every token round-trips exactly", () => {
     fc.assert(
       fc.property(tokens, (token) => {
         expect(parseToken(token.toString())).toBe(token);
@@ -39,7 +39,7 @@ describe("tokens as text", () => {
     );
   });
 
-  it("anything else that reads as a token is written as it was read", () => {
+  it("only the canonical decimal form is accepted", () => {
     fc.assert(
       fc.property(fc.oneof(fc.string(), fc.bigInt().map(String)), (text) => {
         const token = parseToken(text);
@@ -49,7 +49,7 @@ describe("tokens as text", () => {
   });
 });
 
-it("higher is the larger one, in whatever order", () => {
+it("higher returns the larger token regardless of argument order", () => {
   expect(higher(noToken, lastToken)).toBe(lastToken);
   fc.assert(
     fc.property(tokens, tokens, (a, b) => {

@@ -1,17 +1,17 @@
 /**
- * Fencing tokens: strictly increasing integers 1 … 2^63−1; 0 stands for "none yet".
+ * Fencing tokens are strictly increasing integers from 1 to 2^63−1; 0 means "none yet".
  *
- * `bigint` in memory, decimal strings on every wire. Nothing rounds and nothing wraps.
+ * They are `bigint` in memory and decimal strings when serialized, so they are never rounded and never overflow.
  */
 
 declare const token: unique symbol;
 
 export type Token = bigint & { readonly [token]: true };
 
-/** No token was ever given. Below every real one. */
+/** Means that no token has been granted. Lower than every valid token. */
 export const noToken = 0n as Token;
 
-/** The last token there is: 2^63−1, the end of SQL's `bigint`. */
+/** The largest token: 2^63−1, the maximum of SQL's `bigint`. */
 export const lastToken = 9_223_372_036_854_775_807n as Token;
 
 const decimal = /^(0|[1-9][0-9]{0,18})$/;

@@ -7,7 +7,7 @@ import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { parse } from "../api/text.ts";
 import { messageOf } from "../core/message.ts";
 
-/** Reads a configuration; throws one line that names file and field. */
+/** Reads a configuration file. Throws a one-line error with the file and field. */
 const readConfig = async <T>(path: string, schema: z.ZodType<T>): Promise<T> => {
   let value: unknown;
   try {

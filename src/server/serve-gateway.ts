@@ -1,4 +1,4 @@
-/** The gateway as a process of its own, put together. */
+/** Assembles the standalone gateway process. */
 import { readFile } from "node:fs/promises";
 import type { Registry } from "prom-client";
 import type { FencedResource } from "../api/fenced-resource.ts";
@@ -32,14 +32,14 @@ export interface GatewayEnvironment {
   process: ProcessLike;
   /** Omitted if the gateway is embedded in another process. */
   processMetrics?: Registry;
-  /** The way to the API server. */
+  /** The connection to the API server. */
   transport: ClosableTransport;
 }
 
 export interface ServingGateway {
   port: number;
   opsPort: number;
-  /** Ends it in order, and the process with `exit(0)`. */
+  /** Shuts down gracefully, then calls `exit(0)`. */
   stop(): Promise<void>;
 }
 
@@ -58,20 +58,20 @@ const authorizeBy =
     }
   };
 
-/** How long an end of the process may take, per step. What is on its way is worth most of the grace of a pod. */
+/** Timeouts of the shutdown steps. In-flight requests get most of the pod's termination grace period. */
 const bounds = { drainMs: 22_000, serversMs: 3_000, restMs: 2_000 };
-/** Requests are served on for this long: until everybody has heard that this replica is not ready. */
+/** Keep serving for this long during shutdown, while the replica's unready state propagates. */
 const lastRequestsMs = 3_000;
-/** Beyond the patience with an upstream, so that the caller hears how that ended. */
+/** Added to the upstream timeout, so that the caller's connection stays open for the result. */
 const graceMs = 30_000;
 
-/** What every part needs. */
+/** Dependencies shared by all gateway components. */
 interface GatewayBase extends GatewayEnvironment {
   config: GatewayConfig;
   log: Logger;
 }
 
-/** Callers come over TLS, with all headers for the upstream, and as slowly as they like. */
+/** The TLS server. Its limits allow for slow callers and for all headers that an upstream may need. */
 const makeApi = ({ config, ...deps }: GatewayBase): Promise<HttpsApp> =>
   makeApiServer({
     ...deps,
@@ -95,10 +95,10 @@ const watchResources = ({ config, ...deps }: GatewayBase) =>
   );
 type Resources = ReturnType<typeof watchResources>;
 
-/** A ledger that was never reached is asked again after so long. */
+/** Retry interval until the first successful ledger query. */
 const reachAgainMs = 5_000;
 
-/** Why no payment can be taken, until the ledger has answered once. Later trouble passes by itself. */
+/** A readiness check that fails until the first successful ledger query. Later outages are treated as transient. */
 const watchLedger = (
   ledger: Ledger,
   { clock, log }: GatewayBase,
@@ -108,7 +108,7 @@ const watchLedger = (
   const reach = async (): Promise<void> => {
     while (fault !== undefined && !ended.aborted)
       try {
-        // Its schema and our rights are tried with it.
+        // This also verifies the schema and the role's privileges.
         await ledger.read({ resource: "", name: "", id: "" });
         fault = undefined;
       } catch (error) {
@@ -122,7 +122,7 @@ const watchLedger = (
   return () => fault;
 };
 
-/** Metrics and health, on a port of their own. */
+/** Serves metrics and health checks on a separate port. */
 const makeOps = (
   deps: GatewayBase,
   { registry }: GatewayMetrics,
@@ -146,7 +146,7 @@ const makeOps = (
     },
   });
 
-/** The gateway on its ledger, and the ways to its services. */
+/** Creates the gateway with its ledger and upstream connections. */
 const openGateway = async (
   api: HttpsApp,
   base: GatewayBase,
@@ -181,7 +181,7 @@ const openGateway = async (
   };
 };
 
-/** Runs until it is stopped. Throws where it cannot even begin. */
+/** Starts the gateway, which runs until stopped. Throws if startup fails. */
 export const serveGateway = async (
   config: GatewayConfig,
   environment: GatewayEnvironment,
@@ -194,7 +194,7 @@ export const serveGateway = async (
   const isEnding = () => lifecycle.stopping.aborted;
   const resources = watchResources(base);
   const api = await makeApi(base);
-  // A caller with a kept connection would stay with the one that leaves.
+  // Close keep-alive connections during shutdown, so that callers move to another replica.
   api.addHook("onRequest", (_request, { raw }, done) => {
     if (isEnding()) raw.setHeader("connection", "close");
     done();

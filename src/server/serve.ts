@@ -1,4 +1,4 @@
-/** The long-running process: coordinator and controller on one set of watches, put together. */
+/** Assembles the server process: the coordinator and controller on shared watches. */
 import type { Registry } from "prom-client";
 import type { ControllerConfig } from "../api/config.ts";
 import { leaderLease } from "../api/names.ts";
@@ -51,17 +51,17 @@ export interface ServeEnvironment {
   clock: Clock;
   random: Random;
   process: ProcessLike;
-  /** The way to the API server; calls `onRequest` for each request. */
+  /** Connects to the API server. Calls `onRequest` for each request. */
   connect: (onRequest: (count: RequestCount) => void) => ClosableTransport;
   /** Omitted if the server is embedded in another process. */
   processMetrics?: Registry;
-  /** Name of the pod, else of the host. */
+  /** The pod name, or else the host name. */
   hostname: string;
-  /** What stands around the same code where it serves a developer's machine. */
+  /** Hooks for `fenceline dev`. */
   local?: {
-    /** Adds to the API, before its own routes. */
+    /** Extends the API server before the standard routes are added. */
     extend(api: HttpsApp): void;
-    /** Resolves when nothing is on its way that has to end well. */
+    /** Resolves when the in-flight requests that must complete have finished. */
     settled(): Promise<void>;
     drivers: DriverOverrides;
   };
@@ -70,23 +70,23 @@ export interface ServeEnvironment {
 export type ClosableTransport = Transport & { close(): Promise<void> };
 
 export interface Serving {
-  /** Of the API. */
+  /** The port of the HTTP API. */
   port: number;
-  /** Registers what is done after all of its own. */
+  /** Registers a shutdown step that runs after the server's own. */
   onStop: Lifecycle["onStop"];
-  /** Ends it in order, and the process with `exit(0)`. */
+  /** Shuts down gracefully, then calls `exit(0)`. */
   stop(): Promise<void>;
 }
 
-/** What every part needs. */
+/** Dependencies shared by all server components. */
 interface Base extends WatchDeps {
   client: KubeClient;
 }
 
-/** How long an end of the process may take, per step. The grace of a pod is 30 s. */
+/** Timeouts of the shutdown steps. The pod's termination grace period is 30 s. */
 const bounds = { drainMs: 6_000, leadershipMs: 5_000, eventsMs: 2_000, waitersMs: 2_000, serversMs: 5_000 };
 
-/** Renewals are served on for this long, so that holders find another replica in their own time. */
+/** Keep serving renewals for this long during shutdown, so that holders can move to another replica. */
 const lastRenewalsMs = 5_000;
 
 const syncCheck = (name: string, watch: { healthy(): boolean }): Check => ({
@@ -94,7 +94,7 @@ const syncCheck = (name: string, watch: { healthy(): boolean }): Check => ({
   fault: () => (watch.healthy() ? undefined : "watch not synced: API server unreachable"),
 });
 
-/** Where tokens come from: the status of an object, or the installation's own database. */
+/** Creates the token stores: FencedSequence status and, if configured, the installation's database. */
 const makeStores = ({ config, client, clock, random }: Base, issuer: string) => {
   const status = makeStatusStore({ client, issuer, clock, random });
   const central =
@@ -174,7 +174,7 @@ const makeParts = (
 
 type Parts = ReturnType<typeof makeParts>;
 
-/** Which process this is, of which cluster. */
+/** Identifies this replica and its cluster. */
 interface Place {
   issuer: string;
   replica: string;
@@ -189,7 +189,7 @@ const addApi = (
   stopping: AbortSignal,
 ): void => {
   const { config, client, clock, log, metrics } = base;
-  // A caller with a kept connection would stay with the one that leaves.
+  // Close keep-alive connections during shutdown, so that callers move to another replica.
   api.addHook("onRequest", async (_request, reply) => {
     if (stopping.aborted) reply.header("connection", "close");
   });
@@ -218,7 +218,7 @@ const addApi = (
     });
 };
 
-/** Metrics and health, on a port of their own. */
+/** Serves metrics and health checks on a separate port. */
 const makeOps = (
   { clock, random, log, metrics }: Base,
   watches: Watches,
@@ -241,7 +241,7 @@ const makeOps = (
     },
   });
 
-/** What one replica does for all, for as long as it leads. Returns what ends it. */
+/** Joins the leader election and runs the leader's work while elected. Returns a function that resigns. */
 const campaign = (
   base: Base,
   { controller, shared, cache, tasks, taskResources, watches, stores, events }: Parts,
@@ -299,7 +299,7 @@ interface LastSteps {
   closeConnections: () => Promise<void>;
 }
 
-/** Nothing is granted any more, then others may lead, then what was said is written down, then all is closed. */
+/** Shutdown order: stop granting, resign leadership, flush events and waiter reports, close connections. */
 const endInOrder = (
   lifecycle: Lifecycle,
   { coordinator, events, waiters }: Parts,
@@ -316,7 +316,7 @@ const endInOrder = (
   lifecycle.onStop("watches", bounds.serversMs, closeConnections);
 };
 
-/** Runs until it is stopped. Throws one line where it cannot even begin. */
+/** Starts the server, which runs until stopped. Throws a one-line error if startup fails. */
 export const serve = async (config: ControllerConfig, environment: ServeEnvironment): Promise<Serving> => {
   const { clock, random, local } = environment;
   const log = makeLogger({ level: config.logLevel });
@@ -357,7 +357,7 @@ export const serve = async (config: ControllerConfig, environment: ServeEnvironm
   const ops = makeOps(base, parts.watches, isEnding, environment.processMetrics);
   const watching = startWatches(parts.watches);
   endInOrder(lifecycle, parts, {
-    // On a developer's machine nobody else could serve them.
+    // `fenceline dev` has no other replica for holders to move to.
     lastRenewals: (signal) => (local === undefined ? clock.sleep(lastRenewalsMs, signal) : local.settled()),
     resign: campaign(base, parts, place),
     closeServers: () => Promise.all([api.close(), ops.close()]),

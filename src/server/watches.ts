@@ -20,11 +20,11 @@ export interface WatchDeps extends RuntimeDeps {
 }
 
 interface Listeners {
-  /** A resource, its Lease or its sequence is in another state. */
+  /** A resource, its Lease or its sequence changed. */
   changed(resource: `${string}/${string}`): void;
   /** There is a FencedResource in this namespace. */
   inNamespace(namespace: string): void;
-  /** The API server's history went back. */
+  /** The API server was restored to an earlier state. */
   regressed(): void;
 }
 

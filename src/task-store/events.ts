@@ -1,4 +1,4 @@
-/** Events on a FencedTask: what happened to which attempt, under which token and why. */
+/** Events on a FencedTask, with the attempt, token and cause. */
 import type { FencedTaskSpec } from "../api/fenced-task.ts";
 import type { EventReason } from "../api/names.ts";
 import { blockReasons, type Task, type TaskAttempt } from "../core/task.ts";
@@ -82,7 +82,7 @@ const endEvents = (before: Task, { state, reason, decision }: Task): TaskEvent[]
   }
 };
 
-/** Two pods of one Job are two attempts of one name. */
+/** Two pods of one Job are separate attempts with the same id. */
 const same =
   (one: TaskAttempt) =>
   ({ id, start, held }: TaskAttempt): boolean =>
@@ -93,7 +93,7 @@ const blockEvents = (before: Task, { reason, refusal }: Task): TaskEvent[] =>
     ? []
     : blockReasons.filter((each) => each === reason).map((each) => ({ reason: each, note: refusal }));
 
-/** What a change of a task stands for, in the order in which it happened. */
+/** The events for a task change, in chronological order. */
 export const taskEvents = (before: Task, after: Task, spec: FencedTaskSpec): TaskEvent[] => [
   ...blockEvents(before, after),
   ...after.attempts.flatMap((attempt) =>

@@ -1,4 +1,4 @@
-/** A task as the API server keeps it, and as src/core decides about it. */
+/** Converts between a FencedTask's status and the task model in src/core. */
 import { codeOfCondition, splitCode, withCode } from "../api/checks.ts";
 import type { Condition } from "../api/crd.ts";
 import type { FencedTaskStatus } from "../api/fenced-task.ts";
@@ -15,7 +15,7 @@ const tokenOf = (text: string): Token => {
   return token;
 };
 
-/** Without fractions, as Kubernetes writes times that people read. */
+/** Formats a time in whole seconds, like Kubernetes timestamps. */
 const formatSecond = (time: WallTime): string => formatMicroTime(time).replace(/\.\d+Z$/, "Z");
 
 const readAttempt = (from: FencedTaskStatus["attempts"][number]): TaskAttempt => ({
@@ -105,7 +105,7 @@ const isTrue = (type: (typeof taskConditionTypes)[number]): TaskCondition => ({
   message: messages[type],
 });
 
-/** One that is not there says the same as `False`, which is written only where it has something to tell. */
+/** An absent condition means `False`. An explicit `False` is written only to report why the task is blocked. */
 const conditionOf = ({ state, refusal }: Task): TaskCondition | undefined => {
   if (state === "Succeeded") return isTrue("Complete");
   if (state === "Failed" || state === "NeedsReconciliation") return isTrue(state);
@@ -127,7 +127,7 @@ const writeConditions = (task: Task, before: readonly Condition[] = [], now: Wal
   ];
 };
 
-/** The attempt that counts, while it does. */
+/** The attempt with the task's current token; undefined while the task is Pending. */
 export const currentAttempt = (task: Task): TaskAttempt | undefined =>
   isWorking(task) || hasEnded(task)
     ? task.attempts.findLast(({ held }) => held?.token === task.generation)

@@ -44,7 +44,7 @@ const start = async () => {
   const client = makeKubeClient(api.transport({ name: "coordinator" }));
   const events: Happening[] = [];
   const metrics = makeMetrics({ perResource: false });
-  /** The token under which each effect was done. */
+  /** The token under which each side effect was completed. */
   const effects: bigint[] = [];
   const tasks = makeTasks({
     client,
@@ -74,7 +74,7 @@ const start = async () => {
   };
 };
 
-/** How often a histogram was fed, and what with in sum. */
+/** Returns a histogram's count and sum. */
 const seen = async (histogram: Metrics["taskRecovery"]) => {
   const { values } = await histogram.get();
   const valueOf = (part: string) => values.find(({ metricName }) => metricName?.endsWith(part))?.value;
@@ -83,7 +83,7 @@ const seen = async (histogram: Metrics["taskRecovery"]) => {
 
 const put = { verb: "update", resource: "fencedtasks/status" };
 
-test("a task from its first attempt to its end, as its status and its events tell it", async () => {
+test("reports a task's lifecycle in its status and events", async () => {
   const { tasks, status, told, count } = await start();
   await tasks.send(ref, begun(1n));
   await tasks.send(ref, {
@@ -118,7 +118,7 @@ test("a task from its first attempt to its end, as its status and its events tel
   expect(await count("taskResultsTotal")).toBe(1);
 });
 
-test("how long a task is without an attempt after one lost its place", async () => {
+test("measures the recovery time from a moved attempt to the next attempt", async () => {
   const { clock, tasks, metrics } = await start();
   const moved = { kind: "ended", id: "", token: 1n as Token, outcome: "Moved", reason: "NodeLost" } as const;
   await tasks.send(ref, begun(1n));
@@ -129,7 +129,7 @@ test("how long a task is without an attempt after one lost its place", async () 
   expect(await seen(metrics.taskRecovery)).toEqual([1, 40]);
 });
 
-test("the effects of a task are those of all its attempts since it was begun anew", async () => {
+test("counts the side effects of all attempts in the current run", async () => {
   const { effects, tasks, metrics } = await start();
   effects.push(1n, 2n);
   for (const token of [1n, 2n]) await tasks.send(ref, begun(token));
@@ -141,16 +141,16 @@ test("the effects of a task are those of all its attempts since it was begun ane
   await tasks.send(ref, begun(3n));
   await tasks.send(ref, ended(3n, "Succeeded"));
   await expect.poll(() => seen(metrics.taskEffects)).toEqual([2, 3]);
-  // Begun anew by a Job from outside.
+  // An external Job starts a new run.
   await tasks.send(ref, { ...begun(4n), newRun: true } as TaskMessage);
   await tasks.send(ref, ended(4n, "Succeeded"));
   await expect.poll(() => seen(metrics.taskEffects)).toEqual([3, 3]);
 });
 
-test("a clean-up that was decided before the end, and written after it, undoes nothing", async () => {
+test("a cleanup based on a stale read does not overwrite a success", async () => {
   const { api, tasks, status } = await start();
   await tasks.send(ref, begun(1n));
-  // The controller's write is on its way when the attempt ends.
+  // The controller's write is in flight when the attempt ends.
   api.fault(put, async (serve) => {
     expect(await tasks.send(ref, ended(1n, "Succeeded"))).toMatchObject({ outcome: "accepted" });
     return serve();
@@ -171,7 +171,7 @@ test("a clean-up that was decided before the end, and written after it, undoes n
 test.each([
   ["applied, its answer lost", answerLost],
   ["lost on its way", requestLost],
-])("a write that is %s happens once, and is told once", async (_, fault) => {
+])("a write that is %s takes effect once and emits one event", async (_, fault) => {
   const { api, tasks, status, told } = await start();
   await tasks.send(ref, begun(1n));
   await tasks.send(ref, ended(1n, "Failed"));
@@ -187,7 +187,7 @@ test.each([
   ]);
 });
 
-test("what cannot be written is said, and nothing is told of it", async () => {
+test("returns write failures without emitting events", async () => {
   const { api, client, tasks, told } = await start();
   api.fault(put, notConnected);
   expect(await tasks.send(ref, begun(1n))).toMatchObject({ outcome: "unavailable" });

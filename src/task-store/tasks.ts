@@ -1,7 +1,7 @@
 /**
- * The one way to change a task, for coordinator and controller alike: read fresh, decide by src/core, write on condition
- * that nothing else was written. So no clean-up from an old snapshot undoes an end. What changed is told by events and
- * metrics, once.
+ * The only write path for a task's status, shared by the coordinator and controller: read, apply the state machine,
+ * write conditionally. A stale snapshot therefore cannot overwrite an outcome. Each change updates events and metrics
+ * once.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { FencedTask, FencedTaskStatus } from "../api/fenced-task.ts";
@@ -21,11 +21,11 @@ import { taskEvents } from "./events.ts";
 import { writeTask } from "./record.ts";
 
 export type TaskAnswer =
-  /** It stands so now: by this message, or since it was sent before. */
+  /** The message was applied, by this call or an earlier one. */
   | { outcome: "accepted"; changed: boolean; task: Task; object: FencedTask }
   | { outcome: "stale" | "refused"; task: Task; object: FencedTask }
   | { outcome: "absent" }
-  /** Nothing is known to have been written; the same message may be sent again. */
+  /** No write was confirmed. The same message can be sent again. */
   | { outcome: "unavailable"; message: string };
 
 export interface Tasks {
@@ -38,16 +38,16 @@ export interface TasksDeps {
   events: Pick<EventRecorder, "record">;
   metrics: Pick<Metrics, "taskEffects" | "taskRecovery" | "taskRefusalsTotal" | "taskResultsTotal">;
   resources: {
-    /** How many effects outside were done under these tokens; undefined where nobody keeps them. */
+    /** Counts side effects completed under these tokens. Undefined if the resource has no ledger. */
     adoptedEffects(resource: Required<Ref>, tokens: readonly Token[]): Promise<number | undefined>;
   };
   log: Logger;
 }
 
-/** Each try after the first follows somebody else's write, or one whose answer was lost. */
+/** Limits retries after conflicts and lost responses. */
 const mostTries = 10;
 
-/** When the attempt before ended that lost its place, where another one has begun by this change. */
+/** If this change starts an attempt after a moved one, returns when the moved attempt ended. */
 const lostAt = (before: Task, after: Task): WallTime | undefined => {
   const last = before.attempts.findLast(({ held }) => held !== undefined);
   const isBegun = isWorking(after) && after.generation !== before.generation;
@@ -55,7 +55,7 @@ const lostAt = (before: Task, after: Task): WallTime | undefined => {
 };
 
 export const makeTasks = ({ client, clock, events, metrics, resources, log }: TasksDeps): Tasks => {
-  /** What attempts before found done, and what later ones did, is one account. */
+  /** Counts side effects across all attempts of the current run. */
   const countEffects = async ({ metadata, spec }: FencedTask, { attempts, begunAfter }: Task) => {
     const tokens = attempts.flatMap(({ held }) =>
       held !== undefined && held.token > begunAfter ? [held.token] : [],

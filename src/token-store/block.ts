@@ -1,14 +1,14 @@
 import { higher, lastToken, type Token } from "../core/token.ts";
 
-/** A block of tokens: those of (base, ceiling]. */
+/** The tokens in (base, ceiling]. */
 export interface TokenBlock {
   base: Token;
   ceiling: Token;
 }
 
 /**
- * The block that follows `ceiling`, above `atLeast` too; undefined where tokens are wanted and the range has ended.
- * Nothing wraps: what would lead beyond the last token stops there.
+ * The next block above both `ceiling` and `atLeast`, capped at the largest token. Undefined if tokens are requested and
+ * none remain.
  */
 export const nextBlock = (ceiling: Token, count: bigint, atLeast: bigint): TokenBlock | undefined => {
   const base = higher(ceiling, upTo(atLeast));

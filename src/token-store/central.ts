@@ -1,4 +1,4 @@
-/** The installation's own database. Its URL is read again now and then, so that a new password needs no restart. */
+/** The installation's database. Its URL is reloaded periodically, so password rotation needs no restart. */
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { ControllerConfig } from "../api/config.ts";
@@ -12,10 +12,10 @@ import { parseLogin } from "../postgres/url.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { messageOf } from "../core/message.ts";
 
-/** What leads to the database, or why it cannot be read, in one line. */
+/** The database credentials, or a one-line error. */
 export type CentralLogin = ({ ok: true } & DatabaseLogin) | { ok: false; message: string };
 
-/** Reads it anew with each call, from a Secret or from files. */
+/** Returns a function that reads the credentials from a Secret or files on every call. */
 export const centralLogin =
   (
     { database, namespace }: Pick<ControllerConfig, "database" | "namespace">,
@@ -43,7 +43,7 @@ export const centralLogin =
   };
 
 export interface Central extends Pick<Database, "run" | "query" | "generation"> {
-  /** For people: `host:port/database`. Throws {@link DatabaseError} where it cannot be known. */
+  /** Returns `host:port/database` for messages. Throws {@link DatabaseError} if no valid URL has been read. */
   where(): Promise<string>;
   end(): Promise<void>;
 }
@@ -86,7 +86,7 @@ export const makeCentral = (
       void open?.database.end();
       open = made;
     }
-    // What can be read no more may still be good.
+    // If the reload fails, keep using the previous credentials.
     if (open === undefined) throw new DatabaseError("unreachable", made.ok ? "" : made.message);
     return open.database;
   };

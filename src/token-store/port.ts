@@ -4,16 +4,16 @@ import type { Token } from "../core/token.ts";
 export type ResourceKey = `${string}/${string}`;
 
 /**
- * A block of tokens, or why there is none.
+ * The result of reserving a block of tokens.
  *
- * - `reserved`: the tokens of (base, ceiling] are the caller's; durable before this was answered.
- * - `exhausted`: base stands at the last token there is.
+ * - `reserved`: the caller owns (base, ceiling]. The reservation is durable before it is returned.
+ * - `exhausted`: no tokens remain.
  * - `sealed`: the sequence was moved to another store.
- * - `not_ready`: there is none, nobody opened it, or it is a copy (its identity changed). The controller repairs it.
- * - `issuer_mismatch`: another cluster issues from it.
- * - `unavailable`: the store did not answer, or never said whether it did. Reserve again later: a gap is free.
+ * - `not_ready`: the sequence is missing, unopened or a copy (its identity changed). The controller repairs it.
+ * - `issuer_mismatch`: the sequence belongs to another cluster.
+ * - `unavailable`: the store is unreachable or the outcome is unknown. Retry later: gaps between tokens are harmless.
  *
- * Everything but `reserved` was read now, never remembered. So was a `reserved` that moved nothing.
+ * Every failure, and any `reserved` that did not move the ceiling, is based on a fresh read and never on a cache.
  */
 export type Reservation =
   | { outcome: "reserved"; base: Token; ceiling: Token }
@@ -23,33 +23,33 @@ export type Reservation =
   | { outcome: "issuer_mismatch"; issuer: string }
   | { outcome: "unavailable"; message: string };
 
-/** What a sequence says of itself. `base` is where it was opened: above it, tokens may have been handed out. */
+/** The state of a sequence. `base` is its initial value; tokens above it may have been granted. */
 export type SequenceState =
   | { state: "open"; base: Token; ceiling: Token; sealed: boolean; issuer: string }
   | { state: "missing" }
   | { state: "unopened" }
   /**
-   * Its content was written for another object or row: empty and gone back in time. `ceiling` is what it claims, which
-   * may be less than what was handed out.
+   * The content was written for another object or row, so it is treated as unopened and rolled back. Tokens above
+   * `ceiling` may already have been granted.
    */
   | { state: "copied"; ceiling: Token; issuer: string }
   | { state: "unavailable"; message: string };
 
-/** Where the ever-growing ceiling of each resource is kept. One contract suite holds every implementation to it. */
+/** Stores each resource's monotonically increasing token ceiling. All implementations pass the same contract suite. */
 export interface SequenceStore {
   /**
-   * Moves the ceiling up by compare-and-set to max(ceiling, atLeast) + count and answers the block in between. Fewer
-   * tokens than `count` (at least one) where the range ends; with `count` 0 only the raise. Rejects with the signal's
-   * reason, and with nothing else.
+   * Raises the ceiling by compare-and-set to max(ceiling, atLeast) + count and returns the reserved block. Near the
+   * largest token the block can be smaller than `count`, but has at least one token. A `count` of 0 only raises the
+   * ceiling. Rejects only with the signal's abort reason.
    */
   reserve(resource: ResourceKey, count: bigint, atLeast: Token, signal?: AbortSignal): Promise<Reservation>;
 
   read(resource: ResourceKey, signal?: AbortSignal): Promise<SequenceState>;
 
   /**
-   * Makes the sequence if it is missing and opens it at `at` in one write, if it is not open. A copy is opened anew at
-   * `at` or at what it claims, whichever is higher; but not one that another cluster issued: that stays `copied`. One
-   * that is open stays as it is, sealed or not. Only the controller calls this.
+   * Creates the sequence if it is missing, and opens it at `at` in one write. A copy is reopened at the higher of `at`
+   * and its ceiling, but another cluster's copy stays `copied`. An open sequence, sealed or not, is unchanged. Only the
+   * controller calls this.
    */
   open(resource: ResourceKey, at: Token, signal?: AbortSignal): Promise<SequenceState>;
 }

@@ -1,4 +1,4 @@
-/** Sequences as rows of `fenceline.sequence`, one statement each, answered after COMMIT. */
+/** Stores sequences as rows of `fenceline.sequence`. Each update is one statement and returns after COMMIT. */
 import { lastToken, noToken, parseToken, type Token } from "../core/token.ts";
 import type { Database, RunOptions } from "../postgres/database.ts";
 import { DatabaseError } from "../postgres/errors.ts";
@@ -16,7 +16,7 @@ export interface PostgresStoreDeps {
   random: Pick<Random, "float">;
 }
 
-/** How often one call tries again after a conflict or a lost answer: what may have been reserved is a gap. */
+/** Maximum tries after conflicts or lost responses. An unconfirmed reservation only leaves a gap. */
 const rounds = 6;
 const partMs = 50;
 /** After a failover, a statement sent to the old primary delays grants for this long. */
@@ -62,7 +62,7 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
     reserve: (resource: ResourceKey, count, atLeast, signal) =>
       reaching<Reservation>(
         async () => {
-          // Nothing wraps: a raise beyond the last token ends there.
+          // Cap at the largest token to prevent overflow.
           const lowest = atLeast > lastToken ? lastToken : atLeast;
           const [block] = await run(reserve(resource, count, lowest, issuer), { signal });
           if (block !== undefined)

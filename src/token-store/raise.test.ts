@@ -31,7 +31,7 @@ const lease = (token: bigint, ceiling: bigint): FencedLease => {
   return { view, object: { metadata: { name: "l", uid: "lease", resourceVersion: "1" }, spec: {} } };
 };
 
-/** Leases that answer each write as told, and each read with the Lease that is there. */
+/** A fake whose writes return `outcomes` in order and whose reads return `there`. */
 const leasesWith = (outcomes: ("ok" | "conflict" | "unknown" | "refused")[], there: FencedLease) => {
   const writes: FencedLease[] = [];
   const leases: Pick<Leases, "get" | "write"> = {
@@ -54,8 +54,8 @@ const opened = async () => {
 };
 const clock = makeFakeClock();
 
-describe("raised above what was seen", () => {
-  test("the sequence stands a safety jump above all, and the Lease has nothing left to spend", async () => {
+describe("raiseAbove", () => {
+  test("raises the sequence by a safety jump and discards the Lease's unused tokens", async () => {
     const store = await opened();
     const { leases } = leasesWith([], lease(3n, 64n));
     const raised = await raiseAbove({ leases, clock }, store, resource, lease(3n, 64n), 41n as Token);
@@ -66,7 +66,7 @@ describe("raised above what was seen", () => {
     expect(await store.read(key)).toMatchObject({ ceiling: 64n + safetyJump });
   });
 
-  test("a Lease without anything to spend is not written", async () => {
+  test("does not write a Lease that has no unused tokens", async () => {
     const { leases, writes } = leasesWith([], lease(3n, 3n));
     await raiseAbove({ leases, clock }, await opened(), resource, lease(3n, 3n), 900n as Token);
     expect(writes).toEqual([]);
@@ -82,7 +82,7 @@ describe("raised above what was seen", () => {
     expect(writes).toHaveLength(2);
   });
 
-  test("one that was granted from above meanwhile is left alone", async () => {
+  test("does not drain a Lease that has since received a block above the jump", async () => {
     const above = lease(64n + safetyJump + 1n, 64n + safetyJump + 64n);
     const { leases, writes } = leasesWith(["conflict"], above);
     const raised = await raiseAbove({ leases, clock }, await opened(), resource, lease(3n, 64n), noToken);
@@ -90,7 +90,7 @@ describe("raised above what was seen", () => {
     expect(writes).toHaveLength(1);
   });
 
-  test("a refused write, or no sequence to raise, is said", async () => {
+  test("reports a rejected write or a missing sequence", async () => {
     const { leases } = leasesWith(["refused"], lease(3n, 64n));
     const deps = { leases, clock };
     expect(await raiseAbove(deps, await opened(), resource, lease(3n, 64n), noToken)).toMatchObject({

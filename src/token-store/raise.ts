@@ -10,13 +10,13 @@ export interface RaiseDeps {
   clock: Pick<Clock, "wall">;
 }
 
-/** How often the Lease is read again because it moved, or because a write was not answered. */
+/** Maximum tries of the Lease write after conflicts or lost responses. */
 const rounds = 5;
 
 /**
- * - `raised`: no token up to `above` is granted again; `lease` as it is now, where it had credit to lose.
- * - `not_raised`: the sequence did not take it; nothing changed.
- * - `not_drained`: the sequence stands above, the Lease may still have credit from before. Read it, then do it again.
+ * - `raised`: no token up to `above` will be granted again. `lease` is the Lease after draining.
+ * - `not_raised`: the sequence could not be raised, and the Lease is unchanged.
+ * - `not_drained`: the sequence was raised, but the Lease may still have its old token range. Read it and retry.
  */
 export type Raised =
   | { outcome: "raised"; above: Token; lease: FencedLease | undefined }
@@ -24,10 +24,10 @@ export type Raised =
   | { outcome: "not_drained"; write: Exclude<WriteResult<FencedLease>, { outcome: "ok" }> };
 
 /**
- * Something went back in time: the sequence is raised above everything that was seen and a safety jump more, and the
- * credit that may have come back to life is taken out of the Lease, so that every next grant has to reserve. In this
- * order: a Lease without credit over a sequence that stands too low would be worse than either. Throws a KubeError where
- * the API server does not answer a read.
+ * Recovers from a rollback. Raises the sequence a safety jump above every observed token, then discards the Lease's
+ * unused tokens so that the next grant must reserve. The order matters: a drained Lease would otherwise reserve from a
+ * sequence that is still too low.
+ * @throws KubeError if a read from the API server fails.
  */
 export const raiseAbove = async (
   { leases, clock }: RaiseDeps,
@@ -45,7 +45,7 @@ export const raiseAbove = async (
   let now = lease;
   for (let round = 1; ; round += 1) {
     const left = now === undefined ? undefined : validCredit(now.view);
-    // Granted from above meanwhile: what was there before is gone.
+    // A token above `highest` means that a concurrent grant has already replaced the old range.
     if (now === undefined || left === undefined || left.ceiling === left.token || left.token > highest)
       return { ...raised, lease: now };
     const write = await leases.write(resource, now, drained(now.view, clock.wall()), signal);

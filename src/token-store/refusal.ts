@@ -1,6 +1,6 @@
 import type { Reservation, SequenceState } from "./port.ts";
 
-/** Why nothing is reserved from a sequence that gave no block. */
+/** Maps a sequence's state to the reason why a reservation failed. */
 export const refusalOf = (
   found: SequenceState,
   issuer: string,

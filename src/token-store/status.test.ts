@@ -18,8 +18,8 @@ const setup = () => {
   return { api, client, store: makeStatusStore({ client, issuer: "us", clock, random }) };
 };
 
-describe("requests of the store Status", () => {
-  test("a block is one write and no read, from the last version written", async () => {
+describe("API requests of the Status store", () => {
+  test("reserves a block with one write and no read, using the cached version", async () => {
     const { api, store } = setup();
     await store.open(key, noToken);
     const since = api.seen.length;
@@ -27,7 +27,7 @@ describe("requests of the store Status", () => {
     expect(api.counts({ since })).toEqual({ "update fencedsequences/status": 10 });
   });
 
-  test("who was overtaken reads once and writes again", async () => {
+  test("reads once and retries after a conflict", async () => {
     const { api, client, store } = setup();
     const clock = makeFakeClock();
     const other = makeStatusStore({ client, issuer: "us", clock, random: makeFakeRandom() });
@@ -41,7 +41,7 @@ describe("requests of the store Status", () => {
     });
   });
 
-  test("no connection: unavailable at once, and nothing is moved", async () => {
+  test("returns unavailable immediately and changes nothing if it cannot connect", async () => {
     const { api, store } = setup();
     await store.open(key, noToken);
     api.fault({ verb: "update" }, notConnected);
@@ -51,7 +51,7 @@ describe("requests of the store Status", () => {
     expect(await store.read(key)).toMatchObject({ state: "unavailable" });
   });
 
-  test("an abort is the caller's own reason, not an answer of the store", async () => {
+  test("rejects with the caller's abort reason", async () => {
     const { store } = setup();
     const reason = new Error("enough");
     await expect(store.read(key, AbortSignal.abort(reason))).rejects.toBe(reason);
@@ -59,8 +59,8 @@ describe("requests of the store Status", () => {
   });
 });
 
-describe("a sequence of another resource under our name", () => {
-  test("is not used, and named", async () => {
+describe("a FencedSequence that belongs to another resource", () => {
+  test("is rejected with that resource's name", async () => {
     const { client, store } = setup();
     const draft = fencedSequenceKind.parse({
       metadata: { name: sequenceName(key), uid: "-", resourceVersion: "-" },
@@ -75,7 +75,7 @@ describe("a sequence of another resource under our name", () => {
       expect(answer).toMatchObject({ message: expect.stringContaining("shop/other") });
   });
 
-  test("a missing one is missing", () => {
+  test("is reported as missing if the object does not exist", () => {
     expect(sequenceState(undefined, key)).toEqual({ state: "missing" });
   });
 });

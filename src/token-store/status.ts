@@ -1,19 +1,19 @@
 /**
- * Sequences in the status of FencedSequences, one cluster-scoped object per resource.
+ * Stores sequences in the status of FencedSequences, one cluster-scoped object per resource.
  *
  * | object | read | reserve | open |
  * | --- | --- | --- | --- |
- * | absent | missing | not_ready | made, then opened at `at` |
+ * | absent | missing | not_ready | created, then opened at `at` |
  * | no status | unopened | not_ready | opened at `at` |
- * | of another resource, unreadable | unavailable | unavailable | unavailable |
- * | another issuer, own uid | open (with its issuer) | issuer_mismatch | stays |
- * | another issuer, another uid | copied | issuer_mismatch | stays |
+ * | another resource's, or unreadable | unavailable | unavailable | unavailable |
+ * | another issuer, own uid | open (with its issuer) | issuer_mismatch | unchanged |
+ * | another issuer, another uid | copied | issuer_mismatch | unchanged |
  * | another uid | copied | not_ready | opened at max(at, its ceiling) |
- * | sealed | open, sealed | sealed | stays |
- * | else | open | one write | stays |
+ * | sealed | open, sealed | sealed | unchanged |
+ * | otherwise | open | one write | unchanged |
  *
- * A write is conditional on the version it was computed from: our own last one, or a read. [R] Only what was read now is
- * answered as a no.
+ * A write is conditional on the version it was computed from, which is the last one written or read. [R] A rejection is
+ * always based on a fresh read.
  */
 import type { FencedSequence, FencedSequenceStatus } from "../api/fenced-sequence.ts";
 import { apiVersion, sequenceName } from "../api/names.ts";
@@ -27,7 +27,7 @@ import { type TokenBlock, nextBlock } from "./block.ts";
 import type { Reservation, ResourceKey, SequenceState, SequenceStore } from "./port.ts";
 import { refusalOf } from "./refusal.ts";
 
-/** What a FencedSequence says, as the controller's cache or a read shows it. */
+/** The state of a cached or freshly read FencedSequence. */
 export const sequenceState = (sequence: FencedSequence | undefined, resource: ResourceKey): SequenceState => {
   if (sequence === undefined) return { state: "missing" };
   const { metadata, spec, status } = sequence;
@@ -43,11 +43,11 @@ export const sequenceState = (sequence: FencedSequence | undefined, resource: Re
   return { state: "open", base: parseToken(status.base) ?? noToken, ceiling, sealed, issuer };
 };
 
-/** How often one call tries again after a conflict or a lost answer. */
+/** Maximum tries after conflicts or lost responses. */
 const rounds = 6;
-/** Two replicas that met part for a moment: 0 to this many milliseconds. */
+/** Maximum random delay between retries, to separate conflicting replicas. */
 const partMs = 50;
-/** Last versions that are kept, the least recently used ones go first: what is not kept costs a read. */
+/** Size of the LRU cache of sequences. A miss costs one read. */
 const knownMost = 10_000;
 
 export interface StatusStoreDeps {
@@ -62,7 +62,7 @@ type Next =
   | { kind: "write"; sequence: FencedSequence; status: FencedSequenceStatus; block: TokenBlock }
   | { kind: "answer"; reservation: Reservation };
 
-/** Runs against the API server; what it does not answer is `unavailable`. */
+/** Maps API server errors to `unavailable`. */
 const reaching = async <T>(
   signal: AbortSignal | undefined,
   run: () => Promise<T>,
@@ -81,7 +81,7 @@ const answer = (reservation: Reservation): Next => ({ kind: "answer", reservatio
 
 export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDeps): SequenceStore => {
   const known = new Map<ResourceKey, FencedSequence>();
-  /** Calls of one process for one resource come one after the other: they would only meet in a conflict. */
+  /** Serializes this process's calls for each resource, which would otherwise conflict. */
   const inTurn = makeLimiters(1);
 
   const keep = (resource: ResourceKey, sequence: FencedSequence | undefined) => {
@@ -149,7 +149,8 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
       if (written.outcome === "ok") return { outcome: "reserved", ...step.block };
       if (written.outcome === "refused" || written.outcome === "unavailable")
         return { outcome: "unavailable", message: written.message };
-      // A write of unknown outcome may still land: its block is a gap, ours comes after it or its condition fails.
+      // A write with an unknown outcome may still be applied. It either leaves a gap before the retry's block or fails
+      // its precondition.
       message = written.message;
     }
     return {

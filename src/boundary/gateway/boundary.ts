@@ -1,6 +1,6 @@
 /**
- * Behind the gateway there is nothing that compares tokens: the mark of a resource stands in the ledger's database, and the
- * gateway lets nothing leave under a lower one.
+ * Providers behind the gateway do not check tokens. The high-water mark is stored in the ledger database, and the
+ * gateway does not forward requests with a lower token.
  */
 import { z } from "zod";
 import type { Database } from "../../postgres/database.ts";
@@ -14,20 +14,20 @@ import { makePostgresBoundary } from "../postgres/boundary.ts";
 import type { BoundaryDriver } from "../definition.ts";
 
 export interface GatewayDriverDeps {
-  /** That of the ledger, by a login that is a member of fenceline_issuer. */
+  /** The ledger database, connected as a member of fenceline_issuer. */
   database: Pick<Database, "run"> & { where(): Promise<string> };
   /** Identity of this cluster. */
   issuer: string;
   clock: Clock;
-  /** Called for each session that was ended because it held up an advance. */
+  /** Called for each session that was terminated for blocking an advance. */
   onEvicted?: (pid: number) => void;
 }
 
 const evictAfterMs = 1_000;
-/** As for every database: advances that wait do not take all of its connections. */
+/** Keeps blocked advances from using all connections to the database. */
 const waitingMost = 2;
 
-/** The mark is made with the first look at a resource, and raised before each grant is answered. */
+/** The high-water mark is created on the first check of a resource, and raised before each grant is returned. */
 export const makeGatewayDriver = ({
   database,
   issuer,
@@ -65,7 +65,7 @@ export const makeGatewayDriver = ({
       wanted: { mode: "Hold", advance, tables: [] },
       install,
     });
-    /** An older token is shown to it, which changes nothing where it refuses as it must. */
+    /** Probes the ledger with a stale token. A working ledger rejects it and changes nothing. */
     const verify: Boundary["verify"] = async (signal) => {
       const marks = await boundary.marks(signal);
       if (marks.outcome === "unknown") return marks;
@@ -77,7 +77,7 @@ export const makeGatewayDriver = ({
       if (older?.outcome === "unknown") return older;
       if (older !== undefined && older.outcome !== "refused" && older.outcome !== "closed")
         return { outcome: "open", message: "the ledger takes an older token" };
-      // A request that is on its way to the service cannot be called back.
+      // Not Fenced, because a request in flight to the provider cannot be recalled.
       return { outcome: "proven", guarantee: "Idempotent" };
     };
     return { kind: "reached", boundary: { ...boundary, verify }, through };

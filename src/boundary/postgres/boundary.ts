@@ -1,8 +1,8 @@
 /**
- * The mark of one resource in PostgreSQL.
+ * The high-water mark of one resource in PostgreSQL.
  *
- * An advance that has to wait first gives its connection back, then waits in one of two places; after a limit it ends
- * those who hold it up. So one blocked resource never holds up another.
+ * A blocked advance returns its connection to the pool and retries in one of two wait slots. After a timeout it
+ * terminates the blocking sessions. This keeps one blocked resource from delaying the others.
  */
 import type { HolderId } from "../../core/lease.ts";
 import { parseToken, type Token, noToken } from "../../core/token.ts";
@@ -30,26 +30,26 @@ import { verifyGuard } from "./verification.ts";
 
 export interface PostgresBoundaryDeps {
   database: Pick<Database, "run">;
-  /** Places for advances that wait, shared by all resources of one database: two. */
+  /** The two wait slots for blocked advances, shared by all resources in a database. */
   waiting: Limiter;
   /** `namespace/name`. */
   resource: string;
   /** Identity of this cluster. */
   issuer: string;
   clock: Pick<Clock, "mono" | "sleep" | "timer">;
-  /** After so many milliseconds those who block an advance are ended. Its bound is this and 1 s. */
+  /** Sessions that block an advance for this long are terminated. The advance times out 1 s later. */
   evictAfterMs: number;
-  /** Called for each session that was ended. */
+  /** Called for each terminated session. */
   onEvicted?: (pid: number) => void;
-  /** How the guard is to be. */
+  /** The desired guard configuration. */
   wanted: Wanted;
-  /** Left out where the guard is installed by people. */
+  /** Omitted if the user manages the guard. */
   install?: Boundary["install"];
 }
 
-/** So long an advance may wait with a connection that others need. */
+/** Lock timeout for an advance that has no wait slot. */
 const quickMs = 200;
-/** A server that says nothing for so long is away. */
+/** The server is considered unreachable after this long without a response. */
 const answerMs = 3_000;
 /** After a failover, a read sent to the old primary delays reopening for this long. */
 const readTimeoutMs = 5_000;
@@ -58,7 +58,7 @@ const evictEveryMs = 100;
 
 const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
 
-/** A refusal of the guard as the port says it; everything else is unknown. */
+/** Maps a guard rejection to its outcome. Any other database error is `unknown`. */
 const outcomeOf = (error: unknown): Advance => {
   if (!(error instanceof DatabaseError)) throw error;
   switch (error.sqlstate) {
@@ -94,7 +94,7 @@ const forbidden = async (database: Pick<Database, "run">, signal?: AbortSignal):
 export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
   const { database, waiting, resource, issuer, clock, evictAfterMs, onEvicted, wanted, install } = deps;
 
-  /** Waits for the holders, and ends them after the limit. */
+  /** Waits for the blocking sessions, and terminates them after `evictAfterMs`. */
   const wait = async (
     token: Token,
     holder: HolderId,
@@ -104,12 +104,12 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
     const leftMs = () => Math.max(1, Math.ceil(evictAfterMs + graceMs - (clock.mono() - begun)));
     let left: readonly Blocker[] = [];
     const done = new AbortController();
-    // A session takes its time to end, and is ended again meanwhile.
+    // A session that is slow to exit is terminated repeatedly, but counted once.
     const counted = new Set<number>();
     const watch = async () => {
       await clock.sleep(Math.max(0, evictAfterMs - (clock.mono() - begun)), done.signal);
       for (;;) {
-        // Not cut off when the advance comes through: who was ended is counted.
+        // Not aborted when the advance succeeds, so that every terminated session is counted.
         left = await database.run(evict(resource), { urgent: true, withinMs: graceMs });
         for (const { pid, ended } of left)
           if (ended && !counted.has(pid)) {
@@ -140,7 +140,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
     }
   };
 
-  /** An older schema has neither effects nor checkpoints; who does not answer is reported by `marks`. */
+  /** Ignores database errors: older schemas lack effects and checkpoints, and `marks` reports outages. */
   const ifKept = async <Row>(statement: Statement<Row>, options: RunOptions): Promise<Row | undefined> => {
     try {
       return (await database.run(statement, options))[0];
@@ -197,7 +197,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
           if (signal?.aborted) return { outcome: "unknown", message: "given up" };
           throw error;
         }
-        // Not installed is not unreachable: somebody has to install it.
+        // Distinguish a missing guard from an outage: it has to be installed.
         if (["FNC03", "3F000", "42883", "42P01", "42703"].includes(error.sqlstate ?? ""))
           return { outcome: "missing" };
         if (error.sqlstate === "42501") return forbidden(database, signal);

@@ -1,4 +1,4 @@
-/** One database each for all resources that name the same login, so that its few connections are few for all of them. */
+/** Resources with the same credentials share one pool, so the connection limit applies to all of them together. */
 import type { DatabaseLogin } from "../../api/database-login.ts";
 import { type Database, openDatabase } from "../../postgres/database.ts";
 import { makeLimiter, type Limiter } from "../../runtime/limiter.ts";
@@ -7,16 +7,16 @@ import type { Clock } from "../../runtime/clock.ts";
 
 export interface BoundaryConnection {
   database: Database;
-  /** The login's own name. */
+  /** The name of the database role. */
   user: string;
-  /** Places for advances that wait. */
+  /** Wait slots for blocked advances. */
   waiting: Limiter;
 }
 
 export interface Connections {
-  /** `message` says why the URL cannot be used, and never quotes it. */
+  /** On failure, `message` explains why the URL is invalid without quoting it. */
   open(login: DatabaseLogin): { ok: true; connection: BoundaryConnection } | { ok: false; message: string };
-  /** Ends all others. */
+  /** Closes every pool that is not in `connections`. */
   keep(connections: ReadonlySet<BoundaryConnection>): void;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Reaches boundaries in PostgreSQL. What was read of a Secret is kept until somebody asks for it fresh: a Lease names the
- * credential that it was guarded with, so whoever goes on with that one needs no other.
+ * The PostgreSQL boundary driver. Secrets are cached until a caller requests a fresh read. This is safe because the
+ * boundary hash in the Lease identifies the credential that it was bound with.
  */
 import { parseBoundary } from "../../api/boundary-spec.ts";
 import type { ResourceSpec } from "../../core/resource.ts";
@@ -16,11 +16,11 @@ import type { Boundary, Installed } from "../port.ts";
 import { makePostgresBoundary } from "./boundary.ts";
 import type { DriverDeps, Reached, RunningDriver } from "../definition.ts";
 
-/** After so long those who block an advance are ended; its bound is 1 s more. */
+/** Sessions that block an advance for this long are terminated. The advance times out 1 s later. */
 const evictAfterMs = 1_000;
 const lookEveryMs = 1_000;
 const lookWithinMs = 2_000;
-/** Not reached again in this time: the resource is gone, or guarded elsewhere. */
+/** Entries unused for this long are dropped: the resource was deleted or uses another boundary. */
 const forgottenMs = 300_000;
 
 interface ReachedBoundary {
@@ -30,7 +30,7 @@ interface ReachedBoundary {
   connection: BoundaryConnection;
   boundary: Boundary;
   usedAt: MonoTime;
-  /** What the last look showed. */
+  /** The boundary's state at the last poll. */
   seen: string | undefined;
 }
 
@@ -42,7 +42,7 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
   const login = (resource: ResourceSpec, ref: SecretRef, signal?: AbortSignal) =>
     readCredential(client, system, resource.namespace, ref, signal);
 
-  /** The owner's login is used rarely, and kept by nobody. */
+  /** The table owner's credentials are rarely needed, so neither they nor the connection are cached. */
   const install = async (
     resource: ResourceSpec,
     ref: SecretRef,
@@ -120,7 +120,7 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
     return { kind: "reached", boundary, through: version };
   };
 
-  /** What can be seen of each of these, as a text that changes when it does. */
+  /** Returns a fingerprint of each boundary's state, for change detection. */
   const look = async (
     connection: BoundaryConnection,
     of: readonly ReachedBoundary[],

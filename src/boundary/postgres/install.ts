@@ -1,4 +1,4 @@
-/** Installs the guard of one resource, by a login that owns its tables. Doing it again repairs what was changed. */
+/** Installs a resource's guard as the role that owns its tables. Running it again repairs the guard. */
 import { z } from "zod";
 import type { Database } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
@@ -16,20 +16,20 @@ import {
 } from "../../postgres/statements/guard.ts";
 import type { Installed } from "../port.ts";
 
-/** How a guard is to be. */
+/** The desired guard configuration. */
 export interface Wanted {
   mode: "Hold" | "Once";
   advance: "OnGrant" | "OnFirstWrite";
   tables: readonly TableName[];
 }
 
-/** So long writers of a table are waited for. */
+/** How long to wait for a table's writers. */
 const lockMs = 10_000;
 
-/** Bypasses that are ours to close. The others are opened by what people decided: who owns a table, and who may do what. */
+/** Bypasses that Fenceline repairs. The others come from table ownership and privileges, which the user controls. */
 const ours: ReadonlySet<BypassKind> = new Set(["unguarded", "swapped", "trigger", "probe"]);
 
-/** Closes what became open of the guard of a resource. */
+/** Closes the repairable bypasses of a resource's guard. */
 const repairGuard = async (
   database: Database,
   resource: string,
@@ -56,8 +56,8 @@ export const repairAll = async (
 };
 
 /**
- * Guards the tables of a resource, sets how it works, and repairs the guard. `onGuarded` hears of each step that is
- * done. Throws a DatabaseError.
+ * Guards a resource's tables, then configures and repairs the guard. Calls `onGuarded` after each table.
+ * @throws DatabaseError
  */
 export const guardTables = async (
   database: Database,
@@ -67,7 +67,7 @@ export const guardTables = async (
   signal?: AbortSignal,
 ): Promise<void> => {
   const options = { lockMs, signal };
-  // Before anything is changed: a misspelt table leaves nothing behind.
+  // Check first, so that a misspelled table name does not cause a partial installation.
   for (const table of tables)
     if ((await database.run(tableExists(table), { signal }))[0]?.exists !== true)
       throw new DatabaseError(

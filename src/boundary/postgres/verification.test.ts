@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { repairOf } from "./verification.ts";
 
-test("what a table is called stays a name in the statement that people copy", () => {
+test("quotes the table name in the suggested repair statement", () => {
   const probed = {
     relation: `shop."x'); drop table y; --"`,
     missing: "00000",

@@ -1,4 +1,4 @@
-/** Does the guard of a resource refuse what it must, and is there a way around it? */
+/** Verifies that a resource's guard rejects invalid tokens and has no bypass. */
 import { noToken } from "../../core/token.ts";
 import type { Database } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
@@ -9,21 +9,21 @@ import { sql } from "../../postgres/sql.ts";
 import type { Wanted } from "./install.ts";
 import type { Verification } from "../port.ts";
 
-/** The probe waits in line behind an advance, but not for long. */
+/** Lock timeout for a probe that is queued behind an advance. */
 const lockMs = 1_000;
 
-/** What helps a table that is not proved to refuse what it must. */
+/** The suggested fix for a table that failed the probe. */
 export const repairOf = (
   { relation, missing, stale, current }: Probed,
   resource: string,
   bypasses: readonly Bypass[],
 ): string =>
-  // What runs with a write, as the table's own triggers and policies, asks for a right that the probe has not.
+  // The table's own triggers or policies need a privilege that the probe role lacks.
   [missing, stale, current].includes("42501") && !bypasses.some(({ kind }) => kind === "probe")
     ? "-- grant fenceline_prober what the table's triggers and policies ask for, or make their functions security definer"
     : sql`select fenceline.guard(${relation}, ${resource})`;
 
-/** How a guard is set, and the ways around it. */
+/** A guard's configuration and bypasses. */
 interface GuardState {
   mode: string;
   advance: string;
@@ -33,11 +33,11 @@ interface GuardState {
 }
 
 export interface Examination extends GuardState {
-  /** What each guarded table answered: SQLSTATEs. Empty where the schema is not as it was installed. */
+  /** The SQLSTATEs that each guarded table returned. Empty if the installed schema was modified. */
   probed: readonly (Probed & { proven: boolean })[];
 }
 
-/** Asks no function of the guard. Undefined where the resource is not known. */
+/** Does not call any guard function. Returns undefined for an unknown resource. */
 const look = async (
   database: Pick<Database, "run">,
   resource: string,
@@ -66,7 +66,7 @@ interface Tried {
   probed: Examination["probed"];
 }
 
-/** Tries every guarded table in a transaction that is rolled back. */
+/** Probes every guarded table in a transaction that is rolled back. */
 const tryTables = async (
   database: Pick<Database, "run">,
   resource: string,
@@ -89,14 +89,17 @@ const opener = (resource: string, issuer: string | null): Bypass => ({
       : "-- the controller opens it within seconds: see that it runs and reaches this database",
 });
 
-/** Looks for bypasses, and tries the tables. Throws a DatabaseError; undefined where the resource is not known. */
+/**
+ * Finds bypasses and probes the tables. Returns undefined for an unknown resource.
+ * @throws DatabaseError
+ */
 export const examine = async (
   database: Pick<Database, "run">,
   resource: string,
   tables: readonly TableName[],
 ): Promise<Examination | undefined> => {
   const seen = await look(database, resource, tables);
-  // A function that somebody changed would answer what it likes, and one without its rights nothing.
+  // Skip the probe: a modified function cannot be trusted, and one without its privileges would fail.
   if (seen === undefined || seen.bypasses.some(({ kind }) => kind === "function" || kind === "rights"))
     return seen && { ...seen, probed: [] };
   const { closed, probed } = await tryTables(database, resource, seen.granted);
@@ -126,7 +129,7 @@ export const verifyGuard = async (
       );
     const [first, ...others] = bypasses.filter(({ state }) => state === "open");
     if (first !== undefined) return open(first.door, first.closeWith, others.length);
-    // A way around is reported also where a table gives no answer, as while it is locked.
+    // Probe last, so that bypasses are reported even while a table is locked.
     const { closed, probed } = await tryTables(database, resource, granted, signal);
     if (closed) return { outcome: "unknown", message: "it is closed, and about to be opened" };
     const weak = probed.find(({ proven }) => !proven);

@@ -1,4 +1,4 @@
-/** Step 3 of a run: the boundary is brought where its plan wants it, one step after the other. */
+/** Reconcile step 3, second half: applies the boundary plan one action at a time. */
 import type { BoundaryAccess, BoundaryTrouble, ReadyBoundary } from "../../boundary/access.ts";
 import { type Advance, type Boundary, unissued } from "../../boundary/port.ts";
 import { type HolderId, validCredit } from "../../core/lease.ts";
@@ -23,7 +23,7 @@ import type { PendingEvent } from "./events.ts";
 import { observeLease } from "./lease.ts";
 import type { SequenceResult } from "./sequence-apply.ts";
 
-/** How often it is begun anew because the Lease moved meanwhile. */
+/** Maximum tries while the Lease is changing concurrently. */
 const rounds = 4;
 
 const reserveAbove = async (
@@ -57,8 +57,8 @@ const troubleOf = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTroubl
 };
 
 /**
- * Raises the mark to a target; before the first grant there is nothing to raise. If nobody holds the Lease now, a mark
- * that stands at this token for its last holder will do: it refuses every older token as well.
+ * Raises the high-water mark to a target; a no-op before the first grant. If the Lease is free, a mark with the same
+ * token for the previous holder is sufficient, because it also rejects every older token.
  */
 const raiseMark = async (
   boundary: Boundary,
@@ -78,7 +78,7 @@ interface Applied {
   trouble?: BoundaryTrouble | undefined;
 }
 
-/** Binds the Lease to a boundary, or to none, for which it was not guarded yet. Throws where only another try can decide. */
+/** Binds the Lease to a new boundary, or to none. Throws if the reconcile must be retried. */
 const bind = async (
   { deps: { leases, clock }, resource, signal }: ReconcileContext,
   access: Exclude<BoundaryAccess, { kind: "unready" }>,
@@ -87,11 +87,11 @@ const bind = async (
   mark: Token,
 ): Promise<Applied> => {
   let above = mark;
-  /** The boundary knows the Lease's token under another attempt: the holder needs one of its own. */
+  /** The boundary has the Lease's token for another attempt, so the holder needs a new token. */
   let taken = false;
   let trouble: Applied["trouble"];
   for (let round = 0; round < rounds; round += 1) {
-    // The target is guarded: only now is it read which version of the Lease its mark is raised to. [R]
+    // Read the Lease only after the target is guarded; the mark is raised to this version. [R]
     const read = access.kind === "none" && round === 0 ? seen : await leases.get(resource, signal);
     if (read === undefined) throw new Error(`the Lease of ${keyOf(resource)} is gone`);
     let fresh: { token: Token; ceiling: Token } | undefined;
@@ -124,7 +124,7 @@ const bind = async (
   return { lease: seen, trouble, mark: above };
 };
 
-/** It did answer: it is closed, whatever keeps it so. */
+/** The boundary has just reported that it is closed, so a failed reopen is not reported as unreachable. */
 const unopened = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble =>
   advance.outcome === "unknown"
     ? {
@@ -133,7 +133,10 @@ const unopened = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble
       }
     : troubleOf(advance);
 
-/** Opens a closed boundary at the Lease, read after its closing id was seen. [R] Throws where only another try can decide. */
+/**
+ * Reopens a closed boundary at the Lease's token, read after the closing id was observed. [R] Throws if the reconcile
+ * must be retried.
+ */
 const reopen = async (
   { deps: { leases, clock }, resource, signal }: ReconcileContext,
   { boundary }: ReadyBoundary,
@@ -172,7 +175,7 @@ export interface BoundaryResult {
   events: readonly PendingEvent[];
 }
 
-/** At most: reopen, bind, advance. */
+/** The longest plan is reopen, bind and advance, followed by a final check. */
 const steps = 4;
 
 const applyPlan = async (

@@ -36,7 +36,7 @@ const lease = (more: Partial<LeaseView> = {}): LeaseView => ({
 });
 const copied = lease({ uid: "another" });
 
-describe("what is to be done to a boundary", () => {
+describe("planBoundary", () => {
   const ready: BoundaryAccess = { kind: "ready", hash: "new", onGrant: true, boundary: {} as never };
   const none: BoundaryAccess = { kind: "none", hash: undefined };
   const marks = (granted: number, closing?: string): BoundaryCheck => ({
@@ -89,7 +89,7 @@ describe("what is to be done to a boundary", () => {
   });
 });
 
-describe("what a boundary is asked to advance to", () => {
+describe("the target of a boundary advance", () => {
   test.each([
     ["held, mark below", lease(), 40, { token: 41n, holder: a }],
     ["held, mark at its own token", lease(), 41, { token: 41n, holder: a }],
@@ -101,14 +101,14 @@ describe("what a boundary is asked to advance to", () => {
   });
 
   const block = { base: t(64), ceiling: t(128) };
-  test("under a fresh block a holder gets a token of its own, and nobody gets none", () => {
+  test("takes a token from a new block only if the Lease has a holder", () => {
     expect(freshMarkTarget(lease(), block)).toEqual({ token: 65n, holder: a });
     expect(freshMarkTarget(lease({ holder: undefined }), block)).toEqual({ token: 64n, holder: "nobody/0" });
   });
 });
 
-describe("a Lease bound to a boundary", () => {
-  test("keeps holder, credit, ended and loss, and is written anew", () => {
+describe("rebindLease", () => {
+  test("keeps the holder, token range and loss history, and updates renewTime", () => {
     const change = rebindLease(lease(), "new", undefined, wallTime(5n));
     expect(change).toMatchObject({
       holder: a,
@@ -120,13 +120,13 @@ describe("a Lease bound to a boundary", () => {
       renewTime: 5n,
     });
   });
-  test("takes fresh credit under its own uid", () => {
+  test("stores a new token range under the Lease's own uid", () => {
     const fresh = { token: t(65), ceiling: t(128) };
     expect(rebindLease(copied, "new", fresh, wallTime(5n)).credit).toEqual({ uid: "another", ...fresh });
   });
 });
 
-test("a mark is behind when it is lower and the Lease stood still for longer than an advance takes", () => {
+test("a lower high-water mark counts as behind only after the time allowed for an advance", () => {
   expect(isBehind(lease(), t(40), 15_000)).toBe(true);
   expect(isBehind(lease(), t(40), 14_999)).toBe(false);
   expect(isBehind(lease(), t(41), 15_000)).toBe(false);

@@ -1,24 +1,24 @@
 /**
- * What has to be done to the boundary of a resource.
+ * Chooses the next action for a resource's boundary.
  *
- * | boundary | and | plan |
+ * | boundary | condition | plan |
  * | --- | --- | --- |
- * | cannot be reached, or is not installed | | stuck |
- * | none | the Lease is bound to one | bind |
- * | none | else | none |
- * | guarded | Lease or sequence are not in order | guarded if the Lease is bound to it, else stuck |
- * | guarded | it lost its past and is closed | reopen |
- * | guarded | the Lease is bound to another one | bind |
- * | guarded | its mark is below the token of a Lease that stands still | advance |
- * | guarded | else | guarded |
+ * | unreachable or not installed | | stuck |
+ * | none | the Lease is bound to a boundary | bind |
+ * | none | otherwise | none |
+ * | guarded | the Lease or sequence is unhealthy | guarded if the Lease is bound to it, else stuck |
+ * | guarded | closed after a possible loss of state | reopen |
+ * | guarded | the Lease is bound to another boundary | bind |
+ * | guarded | the high-water mark stays below the Lease's unchanged token | advance |
+ * | guarded | otherwise | guarded |
  *
- * Bind, in this order [R]: the target is guarded; the Lease is read; the target's mark is raised to the (token, holder)
- * of that version; the hash is written on condition of that version, else all of it begins anew. Where the credit is
- * void, or the mark is above the Lease's token, tokens are reserved after that read, above the mark, and the fresh
- * credit is written in the same update.
+ * To bind, in this order [R]: guard the target, read the Lease, raise the target's mark to that version's (token,
+ * holder), and write the hash conditionally on that version. Start over on a conflict. If the reserved token range is
+ * invalid or the mark is above the Lease's token, reserve tokens above the mark after that read, and write the new
+ * range in the same update.
  *
- * Reopen: its closing id is seen; only then the Lease is read [R]; fresh credit, where it takes some, is written first;
- * then it is opened at the (token, holder) of that version, if it is still closed by the same id.
+ * To reopen: observe the closing id, and only then read the Lease [R]. Write a new token range first if one is needed.
+ * Then reopen at that version's (token, holder), provided that the closing id is unchanged.
  */
 import type { BoundaryAccess, BoundaryTrouble } from "../../boundary/access.ts";
 import type { Refusals } from "../../boundary/port.ts";
@@ -26,20 +26,20 @@ import { drained, type HolderId, type LeaseChange, type LeaseView, validCredit }
 import type { WallTime } from "../../core/time.ts";
 import { noToken, type Token } from "../../core/token.ts";
 
-/** What a look at the boundary showed. */
+/** The result of checking the boundary. */
 export type BoundaryCheck =
   | { kind: "marks"; granted: Token; refused: Refusals; closing: string | undefined }
   | ({ kind: "trouble" } & BoundaryTrouble);
 
 export interface BoundaryInput {
   access: BoundaryAccess;
-  /** Undefined where there is none that could be looked at. */
+  /** Undefined if the boundary was not checked in this reconcile. */
   check: BoundaryCheck | undefined;
-  /** The Lease; undefined while it or the sequence is not in order. */
+  /** Undefined while the Lease or the sequence is unhealthy. */
   lease: LeaseView | undefined;
-  /** Hash of the boundary that the Lease is bound to, in order or not. */
+  /** The boundary hash in the Lease, whether or not the Lease is healthy. */
   boundTo: string | undefined;
-  /** For how long the Lease has named its token, in milliseconds. */
+  /** How long the Lease's token has been unchanged. */
   unchangedMs: number;
 }
 
@@ -51,7 +51,7 @@ export type BoundaryPlan =
   | { kind: "reopen"; closing: string }
   | { kind: "advance"; to: MarkTarget };
 
-/** The next thing to do. Each but `none`, `guarded` and `stuck` is followed by another look. */
+/** Returns the next action. The caller plans again after each one except `none`, `guarded` and `stuck`. */
 export const planBoundary = ({ access, check, lease, boundTo, unchangedMs }: BoundaryInput): BoundaryPlan => {
   if (access.kind === "unready") return { kind: "stuck", reason: access.reason, message: access.message };
   if (access.kind === "none")
@@ -75,16 +75,16 @@ export const planBoundary = ({ access, check, lease, boundTo, unchangedMs }: Bou
     : { kind: "guarded" };
 };
 
-/** The holder of a mark whose token nobody holds; no attempt has this id. */
+/** Placeholder holder for the high-water mark of a free Lease. No attempt has this id. */
 export const nobody: HolderId = "nobody/0";
 
-/** What the mark is raised to for one version of the Lease. */
+/** The high-water mark that corresponds to one version of the Lease. */
 export interface MarkTarget {
   token: Token;
   holder: HolderId;
 }
 
-/** The (token, holder) of this version, or undefined where it takes fresh credit above `mark`. */
+/** The Lease's (token, holder), or undefined if a new token range above `mark` is needed. */
 export const markTarget = (view: LeaseView, mark: Token): MarkTarget | undefined => {
   const credit = validCredit(view);
   return credit === undefined || mark > credit.token
@@ -92,13 +92,13 @@ export const markTarget = (view: LeaseView, mark: Token): MarkTarget | undefined
     : { token: credit.token, holder: view.holder ?? nobody };
 };
 
-/** The (token, holder) after a new block was reserved: its first token if somebody holds the Lease, else none of it. */
+/** The (token, holder) after reserving a block. Uses the block's first token only if the Lease has a holder. */
 export const freshMarkTarget = (view: LeaseView, block: { base: Token; ceiling: Token }): MarkTarget =>
   view.holder === undefined || block.ceiling === block.base
     ? { token: block.base, holder: view.holder ?? nobody }
     : { token: (block.base + 1n) as Token, holder: view.holder };
 
-/** The Lease under another boundary, under fresh credit where some was reserved. Holder and the rest stay. */
+/** Sets the boundary hash and, if one was reserved, a new token range. The holder is unchanged. */
 export const rebindLease = (
   view: LeaseView,
   boundary: string | undefined,
@@ -113,7 +113,7 @@ export const rebindLease = (
 /** For this long after a grant the mark may be below the Lease's token: the coordinator is about to raise it. */
 const advanceBoundMs = 15_000;
 
-/** Did the mark of a boundary that learns of each grant fall behind a Lease whose token stood still for `stoodMs`? */
+/** Whether the high-water mark of an OnGrant boundary has fallen behind the Lease's token. */
 export const isBehind = (view: LeaseView, mark: Token, stoodMs: number): boolean => {
   const token = validCredit(view)?.token ?? noToken;
   return mark < token && stoodMs >= advanceBoundMs;

@@ -1,4 +1,4 @@
-/** Step 3 of a run, first half: the boundary as it is, before anything is done about it. */
+/** Reconcile step 3, first half: reads the boundary's current state. */
 import { sequenceName } from "../../api/names.ts";
 import type { BoundaryAccess, BoundaryTrouble, ReadyBoundary } from "../../boundary/access.ts";
 import type { Refusals } from "../../boundary/port.ts";
@@ -20,7 +20,7 @@ const notInstalled = (message: string): BoundaryCheck => ({
   message,
 });
 
-/** Looks at the boundary, and installs the guard where it is missing and that is ours to do. */
+/** Checks the boundary, and installs a missing guard if the controller manages it. */
 const check = async (
   { boundary }: ReadyBoundary,
   { resource, signal }: ReconcileContext,
@@ -68,7 +68,7 @@ const guardOf = async (
   return access;
 };
 
-/** Whether to check the boundary now: every {@link checkMs}, after a change, and while it is not in order. */
+/** Whether to check the boundary now: every {@link checkMs}, after a change, and while it is unhealthy. */
 const isDue = (
   { deps, memory, resource }: ReconcileContext,
   access: ReadyBoundary,
@@ -86,7 +86,7 @@ const isDue = (
   );
 };
 
-/** Writes refused since the last check; 0 where a counter went back, as after a restore of the database. */
+/** Stale writes rejected since the last check; 0 if a counter decreased, as after a database restore. */
 const countRefusals = ({ deps, memory, resource }: ReconcileContext, now: Refusals): bigint => {
   const before = memory.refused;
   memory.refused = now;
@@ -99,14 +99,14 @@ const countRefusals = ({ deps, memory, resource }: ReconcileContext, now: Refusa
   return now.stale - before.stale;
 };
 
-/** The boundary before anything is done about it. */
+/** The boundary's state before the plan is applied. */
 export interface BoundarySeen {
   access: BoundaryAccess;
-  /** Undefined where it was not looked at this time. */
+  /** Undefined if the boundary was not checked in this reconcile. */
   check: BoundaryCheck | undefined;
-  /** Of a boundary that learns of each token before it is answered, read now. */
+  /** The high-water mark just read from an OnGrant boundary. */
   mark: Token | undefined;
-  /** Writes with an old token that it refused since the last look. */
+  /** Stale writes rejected since the last check. */
   refusedStale: bigint;
 }
 

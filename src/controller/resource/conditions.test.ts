@@ -81,13 +81,13 @@ describe("conditions", () => {
     expect(reasons).toContain(reason);
   });
 
-  test("Ready repeats the words of what fails, with the code that doctor finds it by", () => {
+  test("Ready repeats the failing condition's message and doctor code", () => {
     const found = judge({ tokens: { reason: "SequenceMissing", message: "set the floor" } });
     expect(found["TokensConsistent"]?.message).toBe("[FL013] set the floor");
     expect(found["Ready"]?.message).toBe("[FL013] set the floor");
   });
 
-  test("a condition that does not hold begins with a code, unless that is a choice", () => {
+  test("a False condition starts with a doctor code, except for NoBoundary", () => {
     const trouble = { reason: "x", message: "m" } as never;
     for (const found of [
       { invalid: "m" },
@@ -105,11 +105,11 @@ describe("conditions", () => {
     expect(judge({ unknownEffects: 1 })["NeedsReconciliation"]?.message).toMatch(/^\[FL014\] 1 effect /);
   });
 
-  test("Advisory is said to reduce overlap, not to exclude it", () => {
+  test("Ready explains that Advisory only reduces overlap", () => {
     expect(judge({})["Ready"]?.message).toContain("reduces overlap, does not exclude it");
   });
 
-  test("the time stays while the status stays, and moves with it", () => {
+  test("lastTransitionTime changes only when the status changes", () => {
     const before = Object.values(judge({}));
     const later = "2026-01-02T00:00:00Z";
     expect(judge({ tokens: undefined }, before, later)["TokensConsistent"]?.lastTransitionTime).toBe(time);
@@ -117,7 +117,7 @@ describe("conditions", () => {
     expect(judge({ suspended: true }, before, later)["Ready"]?.lastTransitionTime).toBe(later);
   });
 
-  test("conditions of others stay", () => {
+  test("preserves conditions set by other controllers", () => {
     const other = {
       type: "Other",
       status: "True" as const,

@@ -1,4 +1,4 @@
-/** What the status says of a resource, in words that say what to do. Pure: findings in, conditions out. */
+/** Pure functions that turn reconcile findings into a resource's conditions. */
 import type { BoundaryTrouble } from "../../boundary/access.ts";
 import { codeOfCondition, withCode } from "../../api/checks.ts";
 import type { Condition } from "../../api/crd.ts";
@@ -11,23 +11,23 @@ import {
 } from "../../api/names.ts";
 import type { Guarantee } from "../../core/resource.ts";
 
-/** Why one condition does not hold, or undefined where it does. */
+/** Why a condition is False. */
 export interface Trouble<T extends ConditionType = ConditionType> {
   reason: ConditionReason<T>;
   message: string;
 }
 
 export interface Findings {
-  /** Why the spec cannot work; admission refuses such specs, older objects may have one. */
+  /** Why the spec is invalid. Admission rejects such specs, but older objects may have one. */
   invalid: string | undefined;
   suspended: boolean;
   lease: Trouble<"LeaseBound"> | undefined;
   tokens: Trouble<"TokensConsistent"> | undefined;
-  /** `none`: the resource has no boundary. The reason is the boundary's own. */
+  /** `none` if the resource has no boundary. */
   boundary: "guarded" | "none" | BoundaryTrouble;
-  /** Which way around a guard that is in place is open, or why it could not be tried. */
+  /** The installed guard's bypass, or why the guard could not be probed. */
   open: string | undefined;
-  /** How many effects outside have an unknown outcome. */
+  /** The number of side effects with an unknown outcome. */
   unknownEffects: number;
 }
 
@@ -38,7 +38,7 @@ interface ConditionState {
 }
 
 const holds = (reason: string, message: string): ConditionState => ({ status: "True", reason, message });
-/** `type`: the condition that is the cause. */
+/** `type` is the condition that caused the failure; it selects the doctor code. */
 const fails = (
   type: ConditionType,
   { reason, message }: { reason: string; message: string },
@@ -113,7 +113,7 @@ const reconciliation = ({ unknownEffects }: Findings): Record<string, ConditionS
         ),
       };
 
-/** The conditions as of now; a status that stays keeps its time. Conditions of others are left alone. */
+/** Builds the conditions. Preserves the transition time of an unchanged status, and other controllers' conditions. */
 export const conditionsOf = (
   before: readonly Condition[],
   found: Findings,

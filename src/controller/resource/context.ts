@@ -13,7 +13,7 @@ import type { Metrics } from "../../runtime/metrics.ts";
 import type { SequenceStore } from "../../token-store/port.ts";
 import type { Memory } from "./memory.ts";
 
-/** What a watch shows: a reflector. */
+/** The read side of a reflector. */
 export interface Cache<T extends KubeObject> {
   get(ref: Ref): T | undefined;
   list(): T[];
@@ -24,11 +24,11 @@ export interface Cache<T extends KubeObject> {
 export interface ControllerDeps extends RuntimeDeps {
   client: Pick<KubeClient, "update" | "updateStatus">;
   leases: Leases;
-  /** The store that a resource names; undefined where this installation has none of that kind. */
+  /** The resource's sequence store; undefined if that kind of store is not configured. */
   storeOf(resource: ResourceSpec): SequenceStore | undefined;
   boundaries: Boundaries;
   events: Pick<EventRecorder, "record">;
-  /** Left out where the installation has no database. */
+  /** Omitted if the installation has no database. */
   saveHistory?:
     | ((resource: string, entries: readonly HistoryEntry[], signal: AbortSignal) => Promise<unknown>)
     | undefined;
@@ -36,7 +36,7 @@ export interface ControllerDeps extends RuntimeDeps {
   issuer: string;
   caches: {
     resources: Cache<FencedResource>;
-    /** Those with our label. */
+    /** Only Leases with Fenceline's resource label. */
     leases: Cache<LeaseObject>;
     sequences: Cache<FencedSequence>;
   };
@@ -46,19 +46,19 @@ export interface ControllerDeps extends RuntimeDeps {
 /** How often boundaries, and sequences kept in a database, are checked: no watch reports their changes. */
 export const checkMs = 30_000;
 
-/** One run for one resource. */
+/** The context of one reconcile of one resource. */
 export interface ReconcileContext {
   deps: ControllerDeps;
   object: FencedResource;
   resource: ResourceSpec;
   memory: Memory;
-  /** How often the API server went back in time so far. */
+  /** The number of API server restores that this process has detected. */
   restores: number;
-  /** Aborted with the leadership: nothing more is written. */
+  /** Aborted when leadership ends, to stop further writes. */
   signal: AbortSignal;
 }
 
-/** The Lease of a resource as the watch shows it. */
+/** Returns a resource's Lease from the watch cache. */
 export const cachedLease = (
   { leases }: Pick<ControllerDeps["caches"], "leases">,
   resource: ResourceName,

@@ -1,11 +1,11 @@
 /**
- * The controller: FencedResources kept in order by one leader.
+ * The FencedResource controller. Only the leader reconciles.
  *
- * | | leading | standby |
+ * | event | leader | standby |
  * | --- | --- | --- |
- * | something changed | recorded, reconciled | recorded |
- * | history went back | recorded, all reconciled | recorded |
- * | stopped, or leadership lost | what runs is aborted, nothing more is written | nothing |
+ * | an object changed | records it and reconciles | records it |
+ * | the API server was restored | records it and reconciles all resources | records it |
+ * | shutdown or loss of leadership | aborts running reconciles and stops writing | no action |
  */
 import { once } from "node:events";
 import { resourceSpec } from "../../api/resource-spec.ts";
@@ -16,19 +16,19 @@ import { makeMemory, type Memory } from "./memory.ts";
 import { latest, reconcileResource } from "./reconcile.ts";
 
 export interface Controller {
-  /** Leads until `signal` is aborted; resolves when what ran has ended. Writes nothing afterwards. */
+  /** Reconciles until `signal` is aborted. Resolves once running reconciles have ended, and writes nothing afterwards. */
   run(signal: AbortSignal): Promise<void>;
-  /** A watch shows a resource, its Lease or its sequence in another state, or no more. Leading or not. */
+  /** Call on every replica when a resource, its Lease or its sequence changes or is deleted. */
   changed(resource: `${string}/${string}`): void;
-  /** Its boundary changed: it is reconciled now. Leading or not. */
+  /** Triggers an immediate boundary check. Safe to call on a standby. */
   boundaryChanged(resource: `${string}/${string}`): void;
   /** The installation's database accepts writes again: sequences and boundaries in it may need reopening. */
   databaseRecovered(): void;
-  /** The API server's history went back. Leading or not. */
+  /** Call on every replica when an API server restore is detected. */
   regressed(): void;
 }
 
-/** Reconciles at a time: each waits for the API server most of the time. */
+/** Concurrent reconciles. Each spends most of its time waiting for the API server. */
 const concurrency = 4;
 
 export const makeController = (deps: ControllerDeps): Controller => {
@@ -43,7 +43,7 @@ export const makeController = (deps: ControllerDeps): Controller => {
     return known;
   };
 
-  /** Nothing is kept of a resource that is gone; but what was seen before a restore is, until it was repaired. */
+  /** Drops a deleted resource's state, but keeps its highest token while a repair after a restore is pending. */
   const forget = (key: string): void => {
     const memory = memories.get(key);
     if (memory === undefined) return;
@@ -124,7 +124,7 @@ export const makeController = (deps: ControllerDeps): Controller => {
       await ended;
       queue = undefined;
       await working.drain(signal);
-      // The next leader counts them.
+      // The next leader exports this gauge.
       for (const memory of memories.values()) memory.unknownEffects = 0;
       metrics.reconciliationPending.set(0);
     },

@@ -1,7 +1,7 @@
 import type { BoundarySeen } from "./boundary-read.ts";
 import type { ReconcileContext } from "./context.ts";
 
-/** How many effects outside have an unknown outcome: counted whenever the boundary is checked, else the last count. */
+/** Counts side effects with an unknown outcome. Returns the previous count if the boundary was not checked. */
 export const countUnknownEffects = async (
   { deps, memory, signal }: ReconcileContext,
   { access, check }: BoundarySeen,
@@ -23,7 +23,7 @@ export const countUnknownEffects = async (
       },
     ];
   deps.metrics.reconciliationPending.inc(now - memory.unknownEffects);
-  // Of the first the condition tells, which goes on standing.
+  // The condition change reports the first unknown effect. Further ones need their own event.
   if (memory.unknownEffects > 0 && now > memory.unknownEffects)
     memory.pendingEvents = [
       ...memory.pendingEvents,

@@ -1,14 +1,11 @@
-/**
- * Events on the resource: what happened to whom, with which token and why. Each note is whole by
- * itself, for whoever reads the events alone.
- */
+/** Events on a FencedResource. Each note is self-contained and gives the holder, token and cause. */
 import { splitCode } from "../../api/checks.ts";
 import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
 import { type EventReason, reconciliationCondition, guaranteeMeaning } from "../../api/names.ts";
 import { nameOf, type Names, showsExpired } from "./status-mirror.ts";
 import type { OwnershipChange } from "./transfers.ts";
 
-/** One event, before it is known whether it may be recorded. */
+/** An event to record once the status write succeeds. */
 export interface PendingEvent {
   reason: EventReason;
   note: string;
@@ -19,14 +16,14 @@ export interface EventInput {
   names: Names;
   after: FencedResourceStatus;
   changes: readonly OwnershipChange[];
-  /** Who took the resource away by force from whom, and why. */
+  /** The user and reason of each force-release, by holder. */
   forcedBy: Names;
-  /** Seconds for which a renewal holds, by the Lease. */
+  /** The lease duration stored in the Lease. */
   durationSeconds: number;
   lockDelaySeconds: number;
 }
 
-/** People's name of an attempt that is named by its identity, where it is known. */
+/** Maps a holder identity to its display name, if known. */
 const naming =
   ({ names }: EventInput) =>
   (identity: string): string =>
@@ -48,7 +45,7 @@ const endEvents = (
     case "Released":
       return [{ reason: "LeaseReleased", note: `${who} gave the resource back` }];
     case "Expired":
-      // Recorded once: by whoever saw it first, the clock or the next holder.
+      // Record the expiry once, whether the timer or the next grant reveals it first.
       return showsExpired(before?.holder) ? [] : [expired(who, input)];
     case "Forced": {
       const by = forcedBy.get(holder);
@@ -112,7 +109,7 @@ const ownerEvents = (input: EventInput): PendingEvent[] => {
 const isEnd = (reason: string): reason is EndedChange["reason"] => reason in because;
 const reasonText = (reason: string): string => (isEnd(reason) ? because[reason] : "held it before");
 
-/** The events that a change of the status stands for, in the order in which they happened. */
+/** The events for a status change, in chronological order. */
 export const eventsFor = (input: EventInput): PendingEvent[] => {
   const { before, after } = input;
   const events: PendingEvent[] = [];
@@ -137,7 +134,7 @@ export const eventsFor = (input: EventInput): PendingEvent[] => {
 const needsReconciliation = (status: FencedResourceStatus | undefined): string | undefined =>
   status?.conditions?.find(({ type }) => type === reconciliationCondition.type)?.message;
 
-/** Why the boundary of a resource makes less true than it could. One that was never asked for is no news. */
+/** Why the boundary weakens the guarantee. Empty if the resource has no boundary. */
 const unguarded = ({ conditions }: FencedResourceStatus): string => {
   const guarded = conditions?.find(({ type }) => type === "BoundaryGuarded");
   return guarded?.status === "False" && guarded.reason !== "NoBoundary" ? `; ${guarded.message}` : "";

@@ -1,12 +1,12 @@
 /**
- * Step 4 of a run: the guarantee. It is `Fenced` only while the last trial of the guard, at most a minute old, saw it
- * refuse an old token and found no bypass.
+ * Reconcile step 4: determines the guarantee. It is `Fenced` only if the last probe is at most a minute old, saw a
+ * stale token rejected, and found no bypass.
  *
- * | last trial | its age | guarantee |
+ * | last probe | age | guarantee |
  * | --- | --- | --- |
- * | proven, and the boundary learns of each grant | up to 60 s | Fenced; Idempotent where it is a gateway |
- * | a way around it is open | any | Advisory, and which |
- * | none, or not answered since | more than 60 s | Advisory, and why |
+ * | passed, on an OnGrant boundary | up to 60 s | Fenced; Idempotent for a gateway |
+ * | found a bypass | any | Advisory, with the bypass |
+ * | none, or later probes got no response | more than 60 s | Advisory, with the cause |
  */
 import type { Guarantee } from "../../core/resource.ts";
 import type { BoundaryAccess, ReadyBoundary } from "../../boundary/access.ts";
@@ -17,23 +17,23 @@ import type { PendingEvent } from "./events.ts";
 
 export interface Proof {
   guarantee: Guarantee;
-  /** Why it is not more, where the guard is in place all the same. */
+  /** Why the guarantee is Advisory although the guard is installed. */
   open: string | undefined;
   events: readonly PendingEvent[];
 }
 
-/** A guard is tried this often. */
+/** Interval between probes of a guard. */
 const tryMs = 30_000;
-/** A proof is good for this long, where the next trial gets no answer. */
+/** How long a successful probe stays valid if later probes get no response. */
 const proofValidMs = 60_000;
-/** The same bypass is closed at most this often: it takes the table owner's login. */
+/** Minimum interval between repairs of the same bypass, which need the table owner's credentials. */
 const repairMs = 300_000;
 /** The status is written at most this often for a new `verifiedTime` alone. */
 const shownMs = 600_000;
 
 const unproven: Proof = { guarantee: "Advisory", open: undefined, events: [] };
 
-/** Tries the guard, and repairs it where that is ours to do. */
+/** Probes the guard, and repairs it if the controller manages it. */
 const tryGuard = async (
   { deps, memory, signal }: ReconcileContext,
   { boundary }: ReadyBoundary,
@@ -78,7 +78,7 @@ export const reconcileGuarantee = async (
       last = { hash: access.hash, at, open: undefined, guarantee: tried.found.guarantee };
     else if (tried.found.outcome === "open") last = { hash: access.hash, at, open: tried.found.message };
     else if (before === undefined || elapsed(before.at, at) >= proofValidMs)
-      // Not counted as a trial: the next look tries again.
+      // The result is not cached, so the next reconcile probes again.
       return { ...unproven, open: `the guard could not be tried: ${tried.found.message}`, events };
     proof.last = last;
   }

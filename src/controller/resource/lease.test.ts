@@ -13,7 +13,7 @@ const lease = (metadata: Partial<LeaseObject["metadata"]>, holderIdentity?: stri
 
 const ours = { [resourceLabel]: "orders" };
 
-describe("a Lease of our name", () => {
+describe("an existing Lease with the resource's Lease name", () => {
   const rows: [string, LeaseObject, object][] = [
     ["ours", lease({ labels: ours }, "user:a/1"), { kind: "bound" }],
     ["ours, going", lease({ labels: ours, deletionTimestamp: "t" }), { reason: "LeaseMissing" }],
@@ -32,7 +32,7 @@ describe("a Lease of our name", () => {
     expect(judgeLease(readLease(object, resource), resource)).toMatchObject(judged);
   });
 
-  test("an adopted one keeps what others put there, and nothing that could pass for a token", () => {
+  test("adoption keeps unrelated metadata and removes token annotations", () => {
     const object = lease({
       labels: { team: "a" },
       annotations: { other: "kept", [leaseAnnotations.token]: "9", [leaseAnnotations.creditUid]: "u" },

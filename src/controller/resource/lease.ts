@@ -1,15 +1,15 @@
 /**
- * Step 1 of a run: the Lease of the resource is found, made or adopted.
+ * Reconcile step 1: finds, creates or adopts the resource's Lease.
  *
- * | Lease of our name | binding |
+ * | Lease with the expected name | binding |
  * | --- | --- |
- * | none | made, without holder and credit |
- * | labelled as ours | bound |
- * | without our label, nobody holds it | adopted: labelled and emptied, then bound |
- * | without our label, held | ForeignLease, untouched |
- * | with our label, of another resource | ForeignLease, untouched |
+ * | missing | created without a holder or token range |
+ * | labeled for this resource | bound |
+ * | unlabeled and free | adopted: labeled, cleared and bound |
+ * | unlabeled and held | ForeignLease, not modified |
+ * | labeled for another resource | ForeignLease, not modified |
  * | being deleted | LeaseMissing |
- * | of a newer format | NewerFormat |
+ * | in a newer format | NewerFormat |
  */
 import type { LeaseObject } from "../../api/lease.ts";
 import {
@@ -44,7 +44,7 @@ const unbound = (reason: ConditionReason<"LeaseBound">, message: string): Bindin
   message,
 });
 
-/** What to do about a Lease that is there. */
+/** Decides whether an existing Lease can be used or adopted. */
 export const judgeLease = (lease: FencedLease, resource: ResourceName): Binding | { kind: "adopt" } => {
   const { view, object } = lease;
   const name = `${resource.namespace}/${object.metadata.name}`;
@@ -73,7 +73,7 @@ export const judgeLease = (lease: FencedLease, resource: ResourceName): Binding 
   );
 };
 
-/** A Lease that nobody holds made ours: labelled, and nothing in it that could pass for a token. */
+/** Adopts a free Lease: adds the label and removes anything that could be read as a token. */
 export const adopted = ({ metadata }: LeaseObject, resource: ResourceName): Draft<LeaseObject> => {
   const foreign = Object.entries(metadata.annotations ?? {}).filter(([key]) => !key.startsWith(`${group}/`));
   const ours = emptyLease(resource);
@@ -87,18 +87,18 @@ export const adopted = ({ metadata }: LeaseObject, resource: ResourceName): Draf
   };
 };
 
-/** A Lease write that says nothing about the resource: the run is repeated. */
+/** A transient Lease write failure. It retries the reconcile instead of setting a condition. */
 const unwritten = (what: string, result: { outcome: string; message?: string }): Error =>
   new Error(`${what}: ${result.outcome}${result.message === undefined ? "" : `: ${result.message}`}`);
 
-/** Finds, makes or adopts the Lease; `cached` is the one that the watch shows. Throws where only another try can decide. */
+/** Finds, creates or adopts the Lease. Throws if the reconcile must be retried. */
 const bindLease = async (
   { leases, client }: { leases: Leases; client: Pick<KubeClient, "update"> },
   resource: ResourceName,
   cached: FencedLease | undefined,
   signal: AbortSignal,
 ): Promise<Binding> => {
-  // The watch shows labelled Leases only: the one that it does not show may be somebody else's.
+  // The watch covers only labeled Leases, so an unlabeled one may exist despite a cache miss.
   const lease = cached ?? (await leases.get(resource, signal));
   if (lease === undefined) {
     const made = await leases.create(resource, signal);
@@ -119,7 +119,7 @@ const bindingOf = (result: WriteResult<FencedLease>, what: string, resource: Res
   return { kind: "unbound", reason: "LeaseRefused", message: `cannot ${what} ${name}: ${result.message}` };
 };
 
-/** Takes note of the Lease: since when it has stood like this. */
+/** Records the Lease's state and when it last changed. */
 export const observeLease = (
   { deps, object, memory }: Pick<ReconcileContext, "deps" | "object" | "memory">,
   lease: FencedLease,

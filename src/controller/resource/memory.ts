@@ -1,4 +1,4 @@
-/** What the controller keeps of each resource between two reconciles, in this process alone. Safety needs none of it. */
+/** Per-resource state kept in process memory between reconciles. Safety does not depend on it. */
 import type { FencedResource, FencedResourceStatus } from "../../api/fenced-resource.ts";
 import type { HistoryEntry } from "../../api/history.ts";
 import type { BoundaryAccess } from "../../boundary/access.ts";
@@ -13,18 +13,18 @@ import { type Heartbeat, nameOf, type Names } from "./status-mirror.ts";
 import type { PendingEvent } from "./events.ts";
 
 export interface Memory {
-  /** The resource as we last wrote it: the watch may be behind it. */
+  /** The result of the last status write. The watch cache may lag behind it. */
   written: FencedResource | undefined;
   writtenAt: MonoTime | undefined;
-  /** Events of what was done, recorded with the next status write. */
+  /** Events for completed actions, recorded with the next status write. */
   pendingEvents: readonly PendingEvent[];
-  /** A status write that nobody answered, and what it stood for. */
+  /** A status write with an unknown outcome, and its events. */
   unanswered: { status: FencedResourceStatus; events: readonly PendingEvent[] } | undefined;
-  /** Of the last holders seen, also of those who were gone before the status was written. */
+  /** Display names of recent holders, including those that ended between status writes. */
   names: Names;
-  /** Who took the resource away by force from whom, and why: the next grant wipes it off the Lease. */
+  /** The user and reason of each force-release, by holder. The next grant removes them from the Lease. */
   forcedBy: Names;
-  /** As last recorded. */
+  /** The holder history as last recorded. */
   history: readonly HistoryEntry[] | undefined;
   /** Holders seen by the Lease watch that the status does not yet show in full, by token. */
   watchedHolders: Map<string, HistoryEntry>;
@@ -35,35 +35,35 @@ export interface Memory {
   observation: Observation | undefined;
   /** The Lease record last reported as expired: it counts as expired until the record changes. */
   expired: string | undefined;
-  /** Since when the Lease has named this token, of this uid. */
+  /** When the Lease's uid, holder or token last changed. */
   unchangedSince: { grant: string; since: MonoTime } | undefined;
-  /** Highest token or ceiling that any Lease of this resource showed. */
+  /** The highest token or ceiling observed in any Lease of this resource. */
   highest: Token;
-  /** The last restore of the API server, by number, after which this resource's sequence was put right. */
+  /** The number of the last API server restore after which the sequence was repaired. */
   repaired: number;
   heartbeats: ReadonlyMap<string, Heartbeat>;
-  /** The boundary as last asked for, and for what. */
+  /** The cached boundary lookup. `of` is its key: the generation and Lease uid. */
   access: { of: string; found: BoundaryAccess; at: MonoTime } | undefined;
-  /** What the last look at the boundary showed. */
+  /** The result of the last boundary check. */
   checked: { findings: Findings["boundary"]; mark: Token | undefined; at: MonoTime } | undefined;
-  /** The sequence as last read, where no watch shows when it changes. */
+  /** The cached sequence, for stores that cannot be watched. */
   sequence: { state: SequenceState; at: MonoTime } | undefined;
-  /** The boundary changed: it is looked at again whatever the time. */
+  /** Forces a boundary check in the next reconcile. */
   boundaryChanged: boolean;
-  /** Seen since the status was last written. */
+  /** Observations since the last status write. */
   observations: { verified: boolean; refusedStale: number };
-  /** What the boundary had refused when it was last looked at. */
+  /** The boundary's rejection counters at the last check. */
   refused: Refusals | undefined;
-  /** Effects outside that need somebody, as last counted. */
+  /** The last count of side effects that need reconciliation. */
   unknownEffects: number;
   proof: {
-    /** The last answered trial of the guard: of which boundary, and which way around it was open. */
+    /** The last completed probe, with the boundary hash and any bypass found. */
     last:
       | { hash: string; open: string | undefined; guarantee?: "Idempotent" | undefined; at: MonoTime }
       | undefined;
     /** When the guard was last repaired, and why. */
     repaired: { message: string; at: MonoTime } | undefined;
-    /** When the status last said that it was tried. */
+    /** When `verifiedTime` was last updated. */
     shownAt: MonoTime | undefined;
   };
 }
@@ -95,7 +95,7 @@ export const makeMemory = (): Memory => ({
   proof: { last: undefined, repaired: undefined, shownAt: undefined },
 });
 
-/** Takes note of a Lease as it is seen at `now`; `saidExpired`: the status says that this very grant ran out. */
+/** Records a Lease observed at `now`. `saidExpired` is true if the status already reports this grant as expired. */
 export const noteLease = (
   memory: Memory,
   view: LeaseView,
@@ -105,7 +105,7 @@ export const noteLease = (
 ): void => {
   const first = memory.observation === undefined;
   memory.observation = observe(memory.observation, view, epoch, now);
-  // The leader before reported it as expired. If it was renewed since, the next renewal changes the record.
+  // The previous leader reported it as expired. If it was renewed since, the next renewal changes the record.
   if (first && saidExpired) memory.expired = memory.observation.record;
   if (view.ours) memory.highest = higher(memory.highest, view.credit?.ceiling ?? noToken);
   const grant = `${view.uid}/${view.holder ?? ""}/${view.credit?.token ?? ""}`;
@@ -121,11 +121,11 @@ export const noteLease = (
 
 export interface Expiry {
   expired: boolean;
-  /** When it will be, if nothing happens. */
+  /** When the lease expires unless it is renewed. */
   dueAt: MonoTime | undefined;
 }
 
-/** Has the lease of the holder run out, by our own observation? Nobody frees it; it is only shown. */
+/** Whether the lease has expired by this process's clock. Only for reporting: it does not free the Lease. */
 export const expiryOf = (
   memory: Memory,
   view: LeaseView | undefined,

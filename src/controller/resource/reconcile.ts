@@ -1,4 +1,4 @@
-/** One run for one resource, in five steps: Lease, sequence, boundary, guarantee, status. */
+/** Reconciles one resource in five steps: Lease, sequence, boundary, guarantee and status. */
 import type { FencedResource } from "../../api/fenced-resource.ts";
 import { after, elapsed, type MonoTime } from "../../core/time.ts";
 import { timingProblem } from "../../core/timing.ts";
@@ -14,10 +14,10 @@ import { reconcileLease } from "./lease.ts";
 import { reconcileSequence } from "./sequence-apply.ts";
 import { reconcileStatus } from "./status-apply.ts";
 
-/** A foreign Lease is not watched, a store does not say when it is back: looked at again after this time. */
+/** Requeue interval for unhealthy resources. No watch reports changes to a foreign Lease or a store's recovery. */
 const troubledMs = 30_000;
 
-/** The newer of what the watch shows and what we wrote. Another uid is another object, and the watch knows better. */
+/** The newer of the cached and the last written object. If their uids differ, the cached one wins. */
 export const latest = (seen: FencedResource, written: FencedResource | undefined): FencedResource =>
   written !== undefined &&
   written.metadata.uid === seen.metadata.uid &&
@@ -25,7 +25,7 @@ export const latest = (seen: FencedResource, written: FencedResource | undefined
     ? written
     : seen;
 
-/** Milliseconds until the first of these moments. */
+/** Milliseconds until the earliest of these times. */
 const soonest = (now: MonoTime, moments: readonly (MonoTime | undefined)[]): number | undefined => {
   const waits = moments.flatMap((at) => (at === undefined ? [] : [Math.max(1, elapsed(now, at))]));
   return waits.length === 0 ? undefined : Math.min(...waits);
@@ -34,13 +34,13 @@ const soonest = (now: MonoTime, moments: readonly (MonoTime | undefined)[]): num
 const isTroubled = ({ lease, tokens, boundary, open }: Findings): boolean =>
   lease !== undefined || tokens !== undefined || typeof boundary !== "string" || open !== undefined;
 
-/** Throws where only another try can decide; nothing was written to the status then. */
+/** Throws, without writing the status, if the reconcile must be retried. */
 export const reconcileResource = async (context: ReconcileContext): Promise<Reconciled> => {
   const { deps, resource, memory } = context;
   recordHistory(context);
   const binding = await reconcileLease(context);
   const bound = binding.kind === "bound" ? binding.lease : undefined;
-  // Before the sequence: its mark says how far the sequence has to be at least.
+  // Read the boundary first: its high-water mark is a lower bound for the sequence.
   const seen = await readBoundary(context, bound);
   const sequence = await reconcileSequence(context, bound, seen.mark);
   const boundary = await reconcileBoundary(context, seen, sequence);

@@ -51,7 +51,7 @@ const apply = async (shown: SequenceState, ceiling: bigint) => {
   return { result, state: await store.read(key) };
 };
 
-describe("a watch that is behind the store", () => {
+describe("a stale sequence cache", () => {
   test.each<[string, SequenceState]>([
     ["shows none", { state: "missing" }],
     ["shows one not opened", { state: "unopened" }],
@@ -59,7 +59,7 @@ describe("a watch that is behind the store", () => {
       "shows a lower ceiling",
       { state: "open", base: noToken, ceiling: 3n as Token, sealed: false, issuer: "us" },
     ],
-  ])("%s: the store is asked before anything bad is said or done", async (_, shown) => {
+  ])("%s: reads the store before repairing or reporting a problem", async (_, shown) => {
     const { result, state } = await apply(shown, 64n);
     expect(result).toMatchObject({ trouble: undefined, ceiling: 64n, events: [] });
     expect(state).toMatchObject({ ceiling: 64n });

@@ -1,4 +1,4 @@
-/** Step 2 of a run: the sequence is brought where its plan wants it, one step after the other. */
+/** Reconcile step 2: applies the sequence plan one action at a time. */
 import type { ResourceSpec } from "../../core/resource.ts";
 import { safetyJump } from "../../core/lease.ts";
 import type { Token } from "../../core/token.ts";
@@ -17,12 +17,12 @@ import type { PendingEvent } from "./events.ts";
 import { numberOf } from "./status-mirror.ts";
 
 export interface SequenceResult {
-  /** Where the sequence stands; undefined where that is not known, or where it is not ours. */
+  /** The sequence's ceiling; undefined if it is unknown or the sequence is not open. */
   ceiling: Token | undefined;
   trouble: Trouble<"TokensConsistent"> | undefined;
-  /** The Lease, after what was taken out of it. */
+  /** The Lease after any unused tokens were discarded. */
   lease: FencedLease | undefined;
-  /** Nothing of what was there before a restore can be granted again. */
+  /** No token from before a restore can be granted again. */
   repaired: boolean;
   events: readonly PendingEvent[];
 }
@@ -32,7 +32,7 @@ export interface SequenceDeps {
   clock: Clock;
 }
 
-/** At most: open or repair, then raise by mark, then by floor. More means that somebody works against us. */
+/** A plan at most opens or repairs, then raises to the mark and the floor. More steps indicate a competing writer. */
 const steps = 6;
 
 type FailedReservation = Exclude<Reservation, { outcome: "reserved" }>;
@@ -58,8 +58,8 @@ const raised = (above: Token, why: string): PendingEvent => ({
 });
 
 /**
- * `shown`: the sequence by watch or cache. Before it is changed, or reported as troubled, it is read from the store.
- * Throws where only another try can decide.
+ * `shown` is the cached sequence. The store is read again before any change or error report. Throws if the reconcile
+ * must be retried.
  */
 export const applySequence = async (
   { leases, clock }: SequenceDeps,
@@ -145,7 +145,7 @@ const lastRead = async (
   return state;
 };
 
-/** `mark`: of a boundary that learns of each token before it is answered, read now. */
+/** `mark` is the high-water mark just read from an OnGrant boundary. */
 export const reconcileSequence = async (
   context: ReconcileContext,
   lease: FencedLease | undefined,

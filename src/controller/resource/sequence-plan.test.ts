@@ -49,7 +49,7 @@ const input = (sequence: SequenceState, more: Partial<SequenceInput> = {}): Sequ
 const seen = { granted: t(41), ceiling: t(64) };
 const missing: SequenceState = { state: "missing" };
 
-describe("what is to be done to a sequence", () => {
+describe("planSequence", () => {
   const rows: [string, SequenceInput, object][] = [
     ["new: opened at nothing", input(missing), { kind: "open", at: 0n, why: undefined }],
     [
@@ -155,7 +155,7 @@ describe("what is to be done to a sequence", () => {
     expect(planSequence(given)).toMatchObject(plan);
   });
 
-  test("what is stuck says what to do", () => {
+  test("a stuck plan's message includes a fix", () => {
     const stuck = rows
       .map(([, given]) => planSequence(given))
       .filter((plan): plan is Extract<SequencePlan, { kind: "stuck" }> => plan.kind === "stuck");

@@ -1,19 +1,19 @@
 /**
- * What has to be done to the sequence of a resource before tokens may be granted.
+ * Chooses the next action that a resource's sequence needs before tokens can be granted.
  *
- * | sequence | and | plan |
+ * | sequence | condition | plan |
  * | --- | --- | --- |
- * | any of ours | the FencedResource was restored from a backup | open or repair with a safety jump above the backup |
- * | missing, unopened | never seen before, or Lease or mark show how far it went | open above everything known |
- * | missing, unopened | seen before, nothing left that shows it | stuck, until a floor is given |
- * | copied | by this cluster | open above everything known, with a safety jump |
- * | open, copied | by another cluster | stuck |
+ * | any of this cluster | the FencedResource was restored from a backup | open or repair with a safety jump above the backup |
+ * | missing, unopened | new, or recoverable from the Lease or high-water mark | open above all known tokens |
+ * | missing, unopened | existed before and is not recoverable | stuck until a floor is set |
+ * | copied | issued by this cluster | open above all known tokens, with a safety jump |
+ * | open, copied | issued by another cluster | stuck |
  * | sealed, unavailable | | stuck |
- * | open | history went back, or Lease or status above it | repair: raise with a safety jump, drain the Lease |
- * | open | boundary's mark far above it, and above the floor | stuck: that would burn the range |
- * | open | floor, or boundary's mark, above it | raise |
- * | open | its last token is granted | stuck |
- * | open | else | consistent |
+ * | open | the API server was restored, or the Lease or status is higher | repair: raise with a safety jump, drain the Lease |
+ * | open | the mark is far above both it and the floor | stuck: raising could exhaust the tokens |
+ * | open | the floor or mark is higher | raise |
+ * | open | the last token was granted | stuck |
+ * | open | otherwise | consistent |
  */
 import { believable, type LeaseView, safetyJump, validCredit } from "../../core/lease.ts";
 import { higher, lastToken, noToken, type Token } from "../../core/token.ts";
@@ -26,11 +26,11 @@ export interface SequenceInput {
   issuer: string;
   floor: Token;
   lease: LeaseView | undefined;
-  /** What the status says was there before; undefined where it never said. It can only raise. */
+  /** The values in the resource's status, if any. They can only raise the sequence. */
   mirrored: { granted: Token | undefined; ceiling: Token | undefined };
-  /** Mark of a boundary that learns of each token before it is answered, read now. */
+  /** The high-water mark just read from an OnGrant boundary. */
   mark: Token | undefined;
-  /** Highest number seen before the API server's history went back; undefined while it did not. */
+  /** The highest token observed before an API server restore; undefined if there was no restore. */
   restored: Token | undefined;
   /** Set if the FencedResource was restored from an object-level backup, with the ceiling that it recorded. */
   backup?: { ceiling: Token | undefined } | undefined;
@@ -63,7 +63,7 @@ const foreign = (issuer: string): SequencePlan =>
     `the tokens are issued by another cluster (${issuer}): stop that one, delete this FencedSequence, and give a spec.tokens.floor above every token that it handed out`,
   );
 
-/** The next thing to do. Each but `consistent` and `stuck` is followed by another look. */
+/** Returns the next action. The caller plans again after each one except `consistent` and `stuck`. */
 export const planSequence = (input: SequenceInput): SequencePlan => {
   const plan = planByState(input);
   return input.backup === undefined || plan.kind === "stuck"
@@ -125,9 +125,9 @@ const planByState = (input: SequenceInput): SequencePlan => {
   }
 };
 
-/** The highest token that anything shows; `ceiling`: the sequence's own. No token above it was ever granted. */
+/** The highest token in any source, including the sequence's own `ceiling`. */
 const highestKnown = ({ floor, lease, mirrored, mark, restored }: SequenceInput, ceiling: Token): Token =>
-  // Also a void credit: what stands in a Lease of ours was once reserved.
+  // Include an invalid token range: any range in a managed Lease was reserved at some point.
   highest(
     floor,
     lease?.ours ? lease.credit?.ceiling : noToken,
@@ -171,7 +171,7 @@ const planOpen = (input: SequenceInput, ceiling: Token): SequencePlan => {
       seen: highestKnown(input, ceiling),
       why: "the sequence stands below what it was seen at",
     };
-  // Whoever may raise the floor has said that a mark near it is right.
+  // Raising the floor requires permission, so a mark near the floor is trusted.
   if (mark !== undefined && mark > higher(ceiling, floor) + believable)
     return stuck(
       "ImplausibleMark",

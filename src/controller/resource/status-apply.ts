@@ -1,7 +1,4 @@
-/**
- * Step 5 of a run: what was found becomes the status, and the status, if it changed, is written once. Events are recorded
- * when that write succeeded.
- */
+/** Reconcile step 5: builds the status and writes it if it changed. Events are recorded after a successful write. */
 import { isDeepStrictEqual } from "node:util";
 import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
 import { apiVersion } from "../../api/names.ts";
@@ -18,7 +15,7 @@ import { type StatusInput, statusOf } from "./status.ts";
 
 /** At most one status write per resource in this time. */
 const pauseMs = 1_000;
-/** After a conflict the watch needs a moment. */
+/** Retry delay after a conflict, to let the watch catch up. */
 const conflictMs = 200;
 
 /** RFC 3339 in whole seconds, as Kubernetes writes its own. */
@@ -31,7 +28,7 @@ const measure = ({ deps, resource }: ReconcileContext, { tokens, boundary }: Fen
       deps.metrics.resourceToken?.set({ resource: keyOf(resource), kind }, Number(text));
 };
 
-/** Writes the status if it changed and records the events if that succeeded. Answers when to come back for it. */
+/** Writes a changed status and then records its events. Returns when to retry, if needed. */
 const writeStatus = async (
   context: ReconcileContext,
   status: FencedResourceStatus,
@@ -43,7 +40,7 @@ const writeStatus = async (
   const { unanswered } = memory;
   memory.unanswered = undefined;
   if (isDeepStrictEqual(object.status, status)) {
-    // Nothing to write. Where an earlier write was not answered, it may be what made this so, and its events are due.
+    // An earlier write with an unknown outcome may have been applied. If so, record its events now.
     record(context, isDeepStrictEqual(unanswered?.status, status) ? (unanswered?.events ?? []) : []);
     return undefined;
   }
@@ -72,7 +69,7 @@ const writeStatus = async (
   }
 };
 
-/** Records what was done, then what became of it. */
+/** Records the events for the controller's actions, then those for the status change. */
 const record = ({ deps, object, memory }: ReconcileContext, events: readonly PendingEvent[]): void => {
   const { namespace, name, uid } = object.metadata;
   const regarding = { apiVersion, kind: "FencedResource", namespace, name, uid };
@@ -83,12 +80,12 @@ const record = ({ deps, object, memory }: ReconcileContext, events: readonly Pen
   memory.pendingEvents = [];
 };
 
-/** What the steps before found, and what they did. */
+/** The findings and events of the previous reconcile steps. */
 export type Found = Pick<StatusInput, "lease" | "findings" | "ceiling" | "mark" | "guarantee"> & {
   events: readonly PendingEvent[];
 };
 
-/** Answers when to come back: for a write that had to wait, and for what only time changes. */
+/** Returns the requeue times for a deferred write, lease expiry and waiter report expiry. */
 export const reconcileStatus = async (
   context: ReconcileContext,
   found: Found,

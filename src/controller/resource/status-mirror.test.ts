@@ -4,7 +4,7 @@ import { waitersOf } from "./status-mirror.ts";
 
 describe("waiters", () => {
   const at = monoTime;
-  test("are summed, and looked at again when the first report would be a minute old", () => {
+  test("sums the reports and requeues for when the oldest expires", () => {
     const first = waitersOf({ r1: { count: 2, beat: 1 } }, new Map(), at(0));
     const both = { r1: { count: 2, beat: 1 }, r2: { count: 1, beat: 7 } };
     expect(waitersOf(both, first.heartbeats, at(10_000))).toMatchObject({
@@ -13,7 +13,7 @@ describe("waiters", () => {
       dueAt: 60_000,
     });
   });
-  test("a report that stands still for a minute is dropped, one that keeps changing stays", () => {
+  test("drops only reports that are unchanged for a minute", () => {
     const first = waitersOf({ r1: { count: 2, beat: 1 }, r2: { count: 1, beat: 7 } }, new Map(), at(0));
     const later = waitersOf(
       { r1: { count: 2, beat: 1 }, r2: { count: 1, beat: 8 } },
@@ -23,7 +23,7 @@ describe("waiters", () => {
     expect(later).toMatchObject({ total: 1, byReplica: { r2: { count: 1, beat: 8 } } });
     expect(later.byReplica).not.toHaveProperty("r1");
   });
-  test("what a replica took back is forgotten", () => {
+  test("forgets a report that its replica removed", () => {
     const first = waitersOf({ r1: { count: 2, beat: 1 } }, new Map(), at(0));
     expect(waitersOf(undefined, first.heartbeats, at(1))).toMatchObject({
       total: 0,

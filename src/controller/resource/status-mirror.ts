@@ -1,11 +1,11 @@
-/** The part of the status that repeats, for people, what Lease, sequence and replicas say. It decides nothing. */
+/** Informational status fields that mirror the Lease, the sequence and the replicas' waiter reports. */
 import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
 import { grantedToken } from "../../core/lease.ts";
 import { type MonoTime, after, elapsed } from "../../core/time.ts";
 import { higher, noToken, parseToken, type Token } from "../../core/token.ts";
 import type { FencedLease } from "../../kube/leases.ts";
 
-/** Leaves out what has no value: an absent field and an undefined one are the same to the server. */
+/** Removes undefined fields, which the API server treats as absent. */
 export const present = <T extends object>(fields: T): T =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
 
@@ -13,24 +13,24 @@ export type HolderMirror = NonNullable<FencedResourceStatus["holder"]>;
 
 const expiredMark = " (expired)";
 
-/** Did the status say that the lease of this holder ran out? */
+/** Whether the status reports this holder's lease as expired. */
 export const showsExpired = (holder: HolderMirror | undefined): boolean =>
   holder?.display.endsWith(expiredMark) ?? false;
 
-/** Did it say so of this very holder and token? */
+/** Whether the status reports the Lease's current holder and token as expired. */
 export const reportedExpired = (status: FencedResourceStatus | undefined, { view }: FencedLease): boolean =>
   showsExpired(status?.holder) &&
   status?.holder?.identity === view.holder &&
   status?.holder?.token === grantedToken(view).toString();
 
-/** What people call a holder: its own words, its pod, or its identity. */
+/** A holder's display name: its label, pod name or identity. */
 export const nameOf = (holder: Pick<HolderMirror, "identity" | "label" | "pod">): string =>
   holder.label ?? holder.pod ?? holder.identity;
 
-/** What people call those who held the resource lately, by identity. */
+/** Display names of recent holders, by identity. */
 export type Names = ReadonlyMap<string, string>;
 
-/** The Lease names only its present holder: the names of others are remembered, in the status or since they were `seen`. */
+/** Merges the names in the status with those in `seen`. The Lease stores only the current holder's name. */
 export const namesKnown = (before: FencedResourceStatus | undefined, seen: Names): Names => {
   const pairs = (before?.transfers ?? []).flatMap(({ from, fromName, to, toName }) => [
     [from, fromName] as const,
@@ -42,7 +42,7 @@ export const namesKnown = (before: FencedResourceStatus | undefined, seen: Names
   return names;
 };
 
-/** Who holds the resource by its Lease. A void credit grants nothing, so its holder is shown with token 0. */
+/** The Lease's holder. If the reserved token range is invalid, the holder is shown with token 0. */
 export const holderMirror = (lease: FencedLease | undefined, expired: boolean): HolderMirror | undefined => {
   const view = lease?.view;
   if (lease === undefined || view?.holder === undefined) return undefined;
@@ -55,11 +55,11 @@ export const holderMirror = (lease: FencedLease | undefined, expired: boolean): 
   };
 };
 
-/** The number of a mirror; none where it was never written. */
+/** Parses an optional token field of the status. */
 export const numberOf = (text: string | undefined): Token | undefined =>
   text === undefined ? undefined : parseToken(text);
 
-/** Highest token granted, if one was; it stays when a Lease is deleted. And the sequence's ceiling as last read. */
+/** The highest granted token, which survives deletion of the Lease, and the sequence's last known ceiling. */
 export const tokensMirror = (
   before: FencedResourceStatus["tokens"],
   lease: FencedLease | undefined,
@@ -76,24 +76,24 @@ export const tokensMirror = (
   });
 };
 
-/** A report of one replica, and since when it has stood like this. */
+/** One replica's waiter report and when it last changed. */
 export interface Heartbeat {
   report: string;
   since: MonoTime;
 }
 
-/** A replica with waiting callers renews its count well within this time: one that stands still is ignored. */
+/** Reports unchanged for this long are ignored. A replica with waiters refreshes its report much sooner. */
 const beatMs = 60_000;
 
 export interface WaiterCounts {
   total: number;
   byReplica: NonNullable<FencedResourceStatus["waitersByReplica"]>;
   heartbeats: Map<string, Heartbeat>;
-  /** When the next report will have stood still for too long. */
+  /** When the next report expires. */
   dueAt: MonoTime | undefined;
 }
 
-/** Who waits, by reports that are alive. */
+/** Sums the waiters in unexpired reports. */
 export const waitersOf = (
   reports: FencedResourceStatus["waitersByReplica"],
   known: ReadonlyMap<string, Heartbeat>,

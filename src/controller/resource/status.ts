@@ -1,4 +1,4 @@
-/** The status of a resource, put together from what was found. Pure. */
+/** Pure functions that build a resource's status from reconcile findings. */
 import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
 import { transfersOf } from "../../api/history.ts";
 import type { Guarantee } from "../../core/resource.ts";
@@ -16,14 +16,14 @@ export interface StatusInput {
   issuer: string;
   /** The Lease, if it is the resource's own. */
   lease: FencedLease | undefined;
-  /** The holder's lease ran out by our own observation, and nobody took it. */
+  /** The lease has expired by this process's clock and has no new holder. */
   expired: boolean;
   names: Names;
   ceiling: Token | undefined;
   mark: Token | undefined;
-  /** Who took the resource away by force from whom, and why. */
+  /** The user and reason of each force-release, by holder. */
   forcedBy: Names;
-  /** Since the last write: the guard was seen to refuse, and so many stale writes it refused. */
+  /** Whether a probe passed since the last status write. `refusedStale` counts rejections over the same period. */
   verified: boolean;
   refusedStale: number;
   waiters: { total: number; byReplica: NonNullable<FencedResourceStatus["waitersByReplica"]> };

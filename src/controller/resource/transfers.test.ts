@@ -171,14 +171,14 @@ describe("transfers", () => {
       { token: "1", to: a, reason: "Granted", time: "t" },
     ]);
   });
-  test("an end waits for the next grant, which fills it", () => {
+  test("the next grant completes the transfer that a release started", () => {
     expect(listAfter([first], [ended(a, 1n, "Released")], "t1")).toEqual([first, open]);
     expect(listAfter([first, open], [granted(b, 2n)], "t2")).toEqual([
       first,
       { token: "2", from: a, to: b, reason: "Released", endTime: "t1", time: "t2" },
     ]);
   });
-  test("who took it away, and why, stays with the transfer", () => {
+  test("keeps the user and reason of a force-release", () => {
     const by = new Map([[a, "carol: node is gone"]]);
     const kept = transfersAfter([first], [ended(a, 1n, "Forced"), granted(b, 2n)], new Map(), "t2", by);
     expect(kept.at(-1)).toEqual({
@@ -190,17 +190,17 @@ describe("transfers", () => {
       time: "t2",
     });
   });
-  test("refused writes count for whoever was granted it last", () => {
+  test("attributes rejected writes to the latest grant", () => {
     expect(withRefusals([first, open], 0)).toEqual([first, open]);
     expect(withRefusals([], 2)).toEqual([]);
     expect(withRefusals(withRefusals([first, open], 2), 3)).toEqual([{ ...first, refused: 5 }, open]);
   });
-  test("one of unknown token is recorded by where it came from", () => {
+  test("records a holder with an unknown token only as the source of a transfer", () => {
     expect(listAfter([], [ended(b, undefined, "Forced"), granted(c, 70n)], "t")).toEqual([
       { token: "70", from: b, to: c, toName: "carol", reason: "Forced", time: "t" },
     ]);
   });
-  test("a newer token for the same holder is no transfer", () => {
+  test("a new token for the same holder does not add a transfer", () => {
     expect(listAfter([first], [granted(a, 9n)], "t")).toEqual([{ ...first, token: "9" }]);
   });
   test("the last twenty are kept", () => {
@@ -209,7 +209,7 @@ describe("transfers", () => {
     expect(kept).toHaveLength(20);
     expect(kept.at(-1)).toMatchObject({ token: "30" });
   });
-  test("nothing new changes nothing", () => {
+  test("leaves the list unchanged if ownership did not change", () => {
     expect(listAfter([first, open], [], "t")).toEqual([first, open]);
   });
 });

@@ -1,17 +1,16 @@
 /**
- * How ownership moved since the status was last written, read from the Lease alone, also over a time in which nobody
- * watched.
+ * Derives ownership changes since the last status write from the Lease alone, so periods without a leader are covered.
  *
- * | the status named | the Lease | changes |
+ * | holder in the status | Lease | changes |
  * | --- | --- | --- |
- * | nobody | names B | B granted |
- * | A | names A | none; granted anew where the token is another |
- * | A | names nobody, A among the ended | A ended, by its reason |
- * | A | names B, A among the ended | A ended, B granted |
- * | A | names nobody or B, A not among the ended | the Lease was deleted: A ended, B granted |
- * | any | others among the ended that no transfer names | each of them granted and ended in between |
+ * | none | held by B | B granted |
+ * | A | held by A | none; A granted again if the token differs |
+ * | A | free, A in `ended` | A ended, with its reason |
+ * | A | held by B, A in `ended` | A ended, B granted |
+ * | A | free or held by B, A not in `ended` | the Lease was deleted: A ended, B granted |
+ * | any | other holders in `ended` that are in no transfer | each was granted and ended in between |
  *
- * One transfer is one change of ownership. An end that nobody followed yet stands without `to`; the next grant fills it.
+ * A transfer has no `to` until the next grant completes it.
  */
 import type { Transfer } from "../../api/fenced-resource.ts";
 import { type EndedAttempt, endedKept, grantedToken, type LeaseView } from "../../core/lease.ts";
@@ -24,13 +23,13 @@ export type OwnershipChange =
   | { kind: "granted"; holder: string; token: Token }
   | { kind: "ended"; holder: string; token: Token | undefined; reason: EndReason };
 
-/** What the status said before. */
+/** Ownership according to the previous status. */
 export interface ReportedOwner {
   holder: { identity: string; token: string } | undefined;
   /** Highest token granted so far. */
   granted: Token;
   transfers: readonly Transfer[];
-  /** The status was never written: what the Lease remembers is history, not news. */
+  /** The status was never written, so past holders in the Lease are not reported as changes. */
   fresh: boolean;
 }
 
@@ -57,8 +56,8 @@ interface PastAttempt {
 }
 
 /**
- * The attempts that ended after the last one that the status knows of. Where it knows none of them, as many as tokens were
- * granted since: what is older was there before the status was.
+ * The attempts that ended after the last one in the status. If the status lists none of them, returns one for each
+ * token granted since; older attempts predate the status.
  */
 const endedSince = (
   { holder, granted, transfers, fresh }: ReportedOwner,
@@ -73,16 +72,16 @@ const endedSince = (
   return grants > 0 ? lease.ended.slice(-grants) : [];
 };
 
-/** How the attempt that the status names ended; undefined where it holds on. */
+/** How the attempt in the status ended; undefined if it still holds the lease. */
 const endOf = (identity: string, lease: LeaseView | undefined): EndReason | "forgotten" | undefined => {
   if (lease?.holder === identity) return undefined;
   const ended = lease?.ended.find((past) => past.holder === identity);
   if (ended !== undefined) return endReason(ended.reason);
-  // A Lease that remembers nothing of it was made anew, unless so many came after it that it was pushed out.
+  // The attempt is not listed: either later attempts displaced it, or the Lease was recreated.
   return lease !== undefined && lease.ended.length >= endedKept ? "forgotten" : "Deleted";
 };
 
-/** The attempts from the one that the status names to the one that the Lease names, oldest first. */
+/** The attempts from the holder in the status to the holder in the Lease, oldest first. */
 const attemptsSince = (reported: ReportedOwner, lease: LeaseView | undefined): PastAttempt[] => {
   const { holder, granted: before } = reported;
   const newcomers: PastAttempt[] = (lease === undefined ? [] : endedSince(reported, lease)).map((ended) => ({
@@ -99,8 +98,8 @@ const attemptsSince = (reported: ReportedOwner, lease: LeaseView | undefined): P
 };
 
 /**
- * Newcomers' tokens. The last one was granted the Lease's; the others have the ones before it only where no token was
- * left out since `before`. Else nobody knows, and nothing is guessed.
+ * Assigns tokens to new holders. The last has the Lease's token. The others get the preceding tokens only if there is
+ * no gap since `before`; otherwise their tokens stay unknown.
  */
 const withTokens = (newcomers: PastAttempt[], before: Token, granted: Token) => {
   const last = newcomers.at(-1);
@@ -110,13 +109,13 @@ const withTokens = (newcomers: PastAttempt[], before: Token, granted: Token) => 
   for (const [index, attempt] of newcomers.entries()) attempt.token = (before + BigInt(index + 1)) as Token;
 };
 
-/** The token that the Lease grants to the holder that the status names, where it is another than the status says. */
+/** The Lease's token, if it differs from the holder's token in the status. */
 const anotherToken = ({ holder }: ReportedOwner, lease: LeaseView | undefined): Token | undefined => {
   const granted = lease === undefined ? noToken : grantedToken(lease);
   return granted === noToken || granted.toString() === holder?.token ? undefined : granted;
 };
 
-/** What happened, in order. A grant whose token nobody knows is left out. */
+/** The ownership changes in order. Grants with an unknown token are omitted. */
 export const changesSince = (reported: ReportedOwner, lease: LeaseView | undefined): OwnershipChange[] => {
   const attempts = attemptsSince(reported, lease);
   return attempts.flatMap(({ holder, token, end }, index): OwnershipChange[] => {
@@ -136,7 +135,7 @@ const withNames = (transfer: Transfer, names: Names): Transfer =>
     toName: transfer.toName ?? names.get(transfer.to ?? ""),
   });
 
-/** The transfers with these changes added; `time` is now, `forcedBy` says who took it away from whom, and why. */
+/** Appends changes to the transfer list at `time`. `forcedBy` has the user and reason of each force-release. */
 export const transfersAfter = (
   transfers: readonly Transfer[],
   changes: readonly OwnershipChange[],
@@ -145,7 +144,7 @@ export const transfersAfter = (
   forcedBy: Names = new Map(),
 ): Transfer[] => {
   const list = [...transfers];
-  /** An end whose token nobody knows: shown only as the start of a transfer. */
+  /** An ended attempt with an unknown token. It appears only as the source of the next transfer. */
   let unknown: Pick<Transfer, "from" | "reason" | "by"> | undefined;
   for (const change of changes) {
     if (change.kind === "ended") {
@@ -176,7 +175,7 @@ export const transfersAfter = (
 
 const countMost = 2_147_483_647;
 
-/** Stale writes refused since the last look count for whoever was granted the resource last. */
+/** Attributes the stale writes rejected since the last check to the latest grant. */
 export const withRefusals = (transfers: readonly Transfer[], refused: number): readonly Transfer[] => {
   const at = transfers.findLastIndex(({ to }) => to !== undefined);
   const last = transfers[at];

@@ -1,4 +1,4 @@
-/** Resources that somebody waits for though they are free: there should never be one for long. */
+/** Detects resources that are free but have waiters, which should only happen briefly. */
 import type { FencedResource } from "../../api/fenced-resource.ts";
 import { elapsed, type MonoTime } from "../../core/time.ts";
 import { keyOf } from "../../kube/leases.ts";
@@ -11,8 +11,8 @@ const isWantedAndFree = ({ status }: FencedResource): boolean =>
   status?.conditions?.find(({ type }) => type === "Ready")?.status === "True";
 
 /**
- * Counts those that have stood so, under one token, for longer than a coordinator lets the work of a last holder end. Time
- * runs from the first count that found it.
+ * Counts resources that have been free with waiters, at the same token, for longer than the lease duration plus the
+ * lock delay. Each timer starts at the first call that observes this state.
  */
 export const makeUnservedCount = (
   clock: Pick<Clock, "mono">,

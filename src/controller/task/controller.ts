@@ -1,4 +1,4 @@
-/** FencedTasks kept going by the one leader: their Jobs made, their ends put on record. */
+/** The FencedTask controller. The leader creates Jobs and records attempt outcomes. */
 import type { FencedTask } from "../../api/fenced-task.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
 import { taskLabel } from "../../api/names.ts";
@@ -20,19 +20,19 @@ import { makeTaskMemory, type TaskMemory } from "./view.ts";
 
 export interface TaskControllerDeps extends TaskDeps {
   transport: Transport;
-  /** Left out: all. */
+  /** Undefined means all namespaces. */
   namespaces: readonly string[] | undefined;
   random: Random;
   metrics: Pick<Metrics, "queues" | "tasks" | "tasksStalled">;
 }
 
-/** Reconciles at a time: each waits for the API server most of the time. */
+/** Concurrent reconciles. Each spends most of its time waiting for the API server. */
 const concurrency = 4;
 
 const taskOf = ({ metadata }: KubeObject): string =>
   `${metadata.namespace}/${metadata.labels?.[taskLabel] ?? ""}`;
 
-/** What a watch shows, by the task that each object names. */
+/** Indexes watched objects by their task label. */
 const makeTaskIndex = <T extends KubeObject>() => {
   const known = new Map<string, Map<string, T>>();
   return {
@@ -49,7 +49,10 @@ const makeTaskIndex = <T extends KubeObject>() => {
   };
 };
 
-/** Runs until `signal` is aborted; resolves when what ran has ended. Writes nothing afterwards. For the leader alone. */
+/**
+ * Runs on the leader until `signal` is aborted. Resolves once running reconciles have ended, and writes nothing
+ * afterwards.
+ */
 export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): Promise<void> => {
   const { transport, namespaces, observed, clock, random, log, metrics } = deps;
   const memories = new Map<string, TaskMemory>();
@@ -124,7 +127,7 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
 
   const watches = [tasks, jobs, pods];
   const running = watches.map((each) => each.start(signal));
-  // Rejected where it is stopped before: then there is nothing to do.
+  // `synced` rejects on an early shutdown, which needs no handling.
   await Promise.allSettled(watches.map((each) => each.synced()));
   isSynced = true;
   for (const { metadata } of tasks.list()) add(keyOf(metadata));

@@ -33,7 +33,7 @@ export type SeenWork =
   /** There is no pod, and no Job has counted one. `goesOn`: the Job exists and may start another pod. */
   | { kind: "gone"; goesOn: boolean };
 
-/** What the Lease says of one attempt. `expired`: it names it, and nobody has renewed it for its whole term. */
+/** An attempt's state according to the Lease. `expired`: still the holder, but not renewed for a full lease duration. */
 export type SeenRight = "held" | "expired" | "released" | "lost" | "forgotten";
 
 export type SeenEnd = Omit<AttemptEnd, "openEffects">;
@@ -47,9 +47,9 @@ export const jobState = ({ spec, status }: JobObject): JobState => {
         types.includes(each.type) && each.status === "True" && (reason ?? each.reason) === each.reason,
     ) === true;
   if (has(["Complete", "SuccessCriteriaMet"]) || (status?.succeeded ?? 0) > 0) return "complete";
-  // The target is set first, and the end when its pods have ended.
+  // Kubernetes sets FailureTarget first, and Failed once the pods have terminated.
   if (has(["Failed", "FailureTarget"], "DeadlineExceeded")) return "late";
-  // Its app failed once too often, and the controller of Jobs deletes the pod that restarted it.
+  // With OnFailure, the Job controller deletes the pod when its restarts exceed the backoff limit.
   if (
     spec.template?.spec?.restartPolicy === "OnFailure" &&
     has(["Failed", "FailureTarget"], "BackoffLimitExceeded")
@@ -125,7 +125,7 @@ const withoutPod = (job: JobState | undefined): SeenWork => {
     case "exhausted":
       return { kind: "failed", reason: "BackoffLimitExceeded" };
     case "failed":
-      // A pod that failed by itself stays with its Job.
+      // A pod that failed on its own would still exist, so this one was deleted.
       return { kind: "moved", reason: "PodDeleted" };
     default:
       return { kind: "gone", goesOn: job === "unfinished" };
@@ -157,16 +157,16 @@ export const rightOf = (
   return past.reason === "released" ? "released" : "lost";
 };
 
-/** For how long nothing may show an attempt that gave its resource back: its last words may be on their way. */
+/** How long to wait for the final report of an attempt that released its lease and has no running pod. */
 export const unseenMs = 10_000;
 
-/** It had the resource and gave it back before its app ever started: its pod waits for another turn. */
+/** Whether the pod released the lease before its application started, and is waiting to acquire it again. */
 export const isIdle = (work: SeenWork, right: SeenRight): boolean =>
   work.kind === "working" && !work.started && right === "released";
 
 const moved = (reason: string): SeenEnd => ({ outcome: "Moved", reason });
 
-/** `late`: why it is over time. `rightMs`: for how long the Lease has said so. */
+/** `late` is the reason for an exceeded deadline. `rightMs` is how long the lease state has been unchanged. */
 export const endOf = (
   work: SeenWork,
   right: SeenRight,

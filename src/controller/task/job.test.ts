@@ -8,7 +8,7 @@ const taskWith = (jobTemplate: unknown) =>
     spec: { resource: "orders", jobTemplate },
   });
 
-test("the template of a CronJob as it is, with the agent, once, and owned by the task", () => {
+test("builds an owned, single-run Job with sidecar injection from a CronJob template", () => {
   const template = {
     metadata: { labels: { team: "data" }, annotations: { note: "job" } },
     spec: {
@@ -58,7 +58,7 @@ test("the template of a CronJob as it is, with the agent, once, and owned by the
 });
 
 test.each([{}, { spec: "?" }, { metadata: 3, spec: { template: [] } }])(
-  "a template that says nothing useful is for the API server to refuse: %j",
+  "leaves validation of a malformed template to the API server: %j",
   (template) => {
     expect(attemptJob(taskWith(template), "import-1").spec).toMatchObject({ completions: 1 });
   },

@@ -1,4 +1,4 @@
-/** The Job that makes one attempt at a task: as the template says, but for what the task decides. */
+/** Builds an attempt's Job from the template, overriding the fields that the task controls. */
 import type { FencedTask } from "../../api/fenced-task.ts";
 import { injectLabel, podAnnotations } from "../../api/injection.ts";
 import { type JobObject, jobSchema } from "../../api/k8s.ts";
@@ -6,8 +6,8 @@ import { apiVersion, taskLabel } from "../../api/names.ts";
 import type { Draft } from "../../kube/types.ts";
 
 /**
- * When an attempt is over, and whether there is another, is the task's to say. And a Job stays until its end is on
- * record, or nobody would know whether its work was done.
+ * The task controls deadlines and retries. It also keeps a Job until its outcome is recorded, which a TTL would
+ * prevent.
  */
 const decidedByTask: readonly string[] = [
   "activeDeadlineSeconds",
@@ -23,11 +23,11 @@ const decidedByTask: readonly string[] = [
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** What is no object is left out: the API server says what is missing then. */
+/** Treats a non-object as empty. The API server then reports the missing fields. */
 const fieldsOf = (value: unknown): Fields =>
   typeof value === "object" && value !== null ? (value as Fields) : {};
 
-/** What the template says of times, and leaves to the task. */
+/** The template's Job spec, whose deadline and TTL the task applies itself. */
 export const templateOf = ({ spec }: FencedTask): JobObject["spec"] =>
   jobSchema.shape.spec.safeParse(spec.jobTemplate?.["spec"]).data ?? {};
 

@@ -291,7 +291,7 @@ describe("an attempt that holds the resource", () => {
     expect(textOf(planTask(viewOf({ ...view, jobs: [job("import-1")] })))).toBe(plan);
   });
 
-  test("over its time, and there is no Job to stop: it loses the resource", () => {
+  test("revokes the lease after a deadline if there is no Job to stop", () => {
     const view = { task: works, spec: { progressDeadlineSeconds: 10 }, since: { checkpoint: 10_000 } };
     expect(textOf(planTask(viewOf(view)))).toBe("import-1 Failed: ProgressDeadlineExceeded, revoked");
   });
@@ -374,7 +374,7 @@ describe("the next attempt", () => {
   });
 });
 
-describe("a Job whose attempt is over", () => {
+describe("a Job whose attempt has ended", () => {
   const spec = { suspend: true };
   const kept = { suspend: true, jobTemplate: { spec: { ttlSecondsAfterFinished: 60 } } };
   const finished = [job("import-1", "Failed")];

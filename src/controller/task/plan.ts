@@ -57,31 +57,31 @@ export interface TaskView {
   history: PodHistory;
   /** Every FencedResource has a Lease. */
   hasLease: boolean;
-  /** What the Lease says of the attempt that counts. */
+  /** The current attempt's state according to the Lease. */
   right: SeenRight;
-  /** For how long, in milliseconds, by this process's own clock. */
+  /** Elapsed milliseconds on this process's monotonic clock. */
   since: {
-    /** … the Lease has said so. */
+    /** Since the lease state last changed. */
     right: number;
-    /** … the attempt that counts has held the resource. */
+    /** Since the current attempt acquired the resource. */
     held: number;
     checkpoint: number;
-    /** … the Job of the attempt to come could have made a pod. */
+    /** Since the planned attempt's Job became able to create a pod. */
     job: number;
-    /** … the last attempt has been over. */
+    /** Since the last attempt ended. */
     end: number;
-    /** … the pod of the open attempt has been in its current state. */
+    /** Since the open attempt's pod entered its current state. */
     pod: number;
   };
-  /** Milliseconds until the Lease has run out, unless it is renewed. */
+  /** Milliseconds until the lease expires unless it is renewed. */
   leaseMs: number;
-  /** Milliseconds for which no Job is made: the last one was refused, or vanished. */
+  /** Remaining delay before a rejected or deleted Job is created again. */
   pauseMs: number;
 }
 
 export type TaskPlan =
   | { kind: "wait"; ms: number }
-  /** `revokes`: the resource is taken away from it first. */
+  /** With `revokes`, the attempt's lease is force-released first. */
   | { kind: "end"; attempt: TaskAttempt; end: SeenEnd; revokes?: boolean }
   | { kind: "working"; token: Token }
   | { kind: "stop" | "expire"; job: JobObject; change: { [field: string]: number } }
@@ -92,7 +92,7 @@ export type TaskPlan =
 
 const wait = (ms = Infinity): TaskPlan => ({ kind: "wait", ms });
 
-/** A Job that is to end at once gets this deadline: it stays as a record, unlike one that is deleted. */
+/** This activeDeadlineSeconds value stops a Job immediately. Unlike deletion, it keeps the Job for inspection. */
 const overNow = 1;
 const stop = (job: JobObject): TaskPlan => ({
   kind: "stop",
@@ -100,13 +100,13 @@ const stop = (job: JobObject): TaskPlan => ({
   change: { activeDeadlineSeconds: overNow },
 });
 
-/** Neither finished nor told to end. */
+/** Whether the Job is neither finished nor being stopped. */
 const isRunning = (job: JobObject): boolean =>
   jobState(job) === "unfinished" && job.spec.activeDeadlineSeconds !== overNow;
 
 const left = (seconds = Infinity, passedMs: number): number => seconds * 1000 - passedMs;
 
-/** How long the attempt that holds the resource may go on, and what it is guilty of then. */
+/** The time until the current attempt's earliest deadline, and the failure reason for exceeding it. */
 const deadlineOf = ({ object, since }: TaskView): { leftMs: number; late: string } => {
   const { spec } = object;
   const active = left(spec.activeDeadlineSeconds ?? templateOf(object).activeDeadlineSeconds, since.held);
@@ -249,7 +249,7 @@ const planOpen = (view: TaskView, attempt: TaskAttempt): TaskPlan[] => {
   ];
 };
 
-/** The number that comes next; a Job from elsewhere may have had it. */
+/** The next attempt id, skipping names that external Jobs have used. */
 const nextId = ({ metadata }: FencedTask, { attempts, attemptsStarted }: Task): string => {
   let number = attemptsStarted + 1;
   while (attempts.some(({ id }) => id === `${metadata.name}-${number}`)) number += 1;
@@ -324,10 +324,10 @@ const planJobs = ({ object, task, jobs, pods }: TaskView): TaskPlan => {
   return { kind: "expire", job: over, change: { ttlSecondsAfterFinished: seconds } };
 };
 
-/** The next thing to do. */
+/** Returns the next action for a task. */
 export const planTask = (view: TaskView): TaskPlan => {
   const { object, task } = view;
-  // Its Jobs go with it.
+  // The garbage collector deletes the task's Jobs.
   if (object.metadata.deletionTimestamp !== undefined) return wait();
   if (needsRestore(object)) return { kind: "restored" };
   const open = task.attempts.filter(({ end }) => end === undefined);

@@ -1,6 +1,6 @@
 /**
- * One run for one task. What the watches show decides whether there is anything to do; what is done then is planned again
- * from what the API server has now, one step after the other.
+ * Reconciles one task. The watch caches determine whether any action is needed. Each action is then planned again from
+ * a fresh read of the API server.
  */
 import { type FencedTask, readLimits } from "../../api/fenced-task.ts";
 import type { JobObject } from "../../api/k8s.ts";
@@ -27,15 +27,15 @@ export interface TaskDeps {
   client: Pick<KubeClient, "get" | "list" | "create" | "patch" | "remove">;
   tasks: Tasks;
   leases: Pick<Leases, "get" | "write">;
-  /** What the watch shows of the Leases, and what was read since. */
+  /** The Lease cache, updated by the watch and by direct reads. */
   observed: {
     get(resource: ResourceName): ObservedLease | undefined;
     put(resource: ResourceName, lease: FencedLease): ObservedLease;
   };
   resources: {
-    /** Throws where the boundary does not answer. */
+    /** Throws if the boundary is unreachable. */
     activity(resource: ResourceName): Promise<BoundaryActivity>;
-    /** How long ago a checkpoint was committed together with data, in milliseconds. */
+    /** Age of the last transactional checkpoint in milliseconds. */
     checkpointMs(resource: ResourceName): Promise<number | undefined>;
   };
   clock: Clock;
@@ -45,7 +45,7 @@ export interface TaskDeps {
 /** Delay before a rejected or deleted Job is created again. It doubles each time, up to `max`. */
 const pauseMs = { refused: 10_000, made: 5_000, max: 300_000 };
 
-/** More than a task ever needs in one run: it stops what would go round in circles. */
+/** Prevents an endless loop. A normal reconcile needs fewer steps. */
 const mostSteps = 10;
 
 export const resourceOf = ({ metadata, spec }: FencedTask): ResourceName => ({
@@ -53,7 +53,10 @@ export const resourceOf = ({ metadata, spec }: FencedTask): ResourceName => ({
   name: spec.resource,
 });
 
-/** In this order: an attempt that is on record has had a pod, a pod that is gone was counted by its Job. */
+/**
+ * Reads the task, pods and Jobs in that order, so that a recorded attempt's pod was already created, and a missing pod
+ * was already counted by its Job.
+ */
 const look = async (
   { client, leases, observed }: TaskDeps,
   ref: ResourceName,
@@ -88,14 +91,14 @@ const send = async (
   return answer;
 };
 
-/** Makes the Job of an attempt that is on record; again where it was there before, and is not. */
+/** Records an attempt and creates its Job, or recreates a Job that was deleted. */
 const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
   const { deps, memory, signal } = input;
   const { client, clock, log } = deps;
   const planned = await send(input, { kind: "planned", id });
   if (planned.outcome !== "accepted") return;
   const { object, task } = planned;
-  // Whoever began it meanwhile has a Job.
+  // An attempt that has started in the meantime already has a Job.
   if (task.attempts.find((attempt) => attempt.id === id)?.held !== undefined) return;
   const pause = (ms: number) => {
     const job = pausedJob(object, id);
@@ -138,7 +141,7 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
   }
 };
 
-/** Takes the resource away from an attempt that nothing else can stop; false where its Lease has changed meanwhile. */
+/** Force-releases the lease of an attempt that has no Job to stop. Returns false if the Lease has changed. */
 const revoke = async ({ deps, object, lease, signal }: TaskStepInput, why: string): Promise<boolean> => {
   if (lease === undefined) return false;
   const { leases, observed, clock } = deps;
@@ -219,22 +222,22 @@ const apply = async (input: TaskStepInput, plan: Exclude<TaskPlan, { kind: "wait
   }
 };
 
-/** Who could not say how far the data has come is asked again after this time. */
+/** Retry interval after a failed checkpoint query. */
 const askAgainMs = 30_000;
 
-/** Checkpoints that were committed with data are seen nowhere else, and are asked for before an attempt is stopped. */
+/** Queries transactional checkpoints, which are not in the status, before enforcing the progress deadline. */
 const withCheckpoint = async (view: TaskView, { resources }: TaskDeps): Promise<TaskView> => {
   const limit = view.object.spec.progressDeadlineSeconds;
   const { since } = view;
   if (limit === undefined || view.right !== "held" || since.checkpoint < limit * 1000) return view;
-  // While nobody can say, this deadline is not judged; every other one is.
+  // While the query fails, only the progress deadline is postponed.
   const committed = await resources
     .checkpointMs(resourceOf(view.object))
     .catch(() => Math.max(0, limit * 1000 - askAgainMs));
   return { ...view, since: { ...since, checkpoint: Math.min(since.checkpoint, committed ?? Infinity) } };
 };
 
-/** Throws where only another try can decide. */
+/** Throws if the reconcile must be retried. */
 export const reconcileTask = async (
   deps: TaskDeps,
   seen: SeenTask,

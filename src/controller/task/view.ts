@@ -12,13 +12,13 @@ import { rightOf } from "./end.ts";
 import { podOf, type TaskView } from "./plan.ts";
 import { emptyPodHistory, type PodHistory } from "./pod-history.ts";
 
-/** A Lease, and since when its record has stood unchanged. */
+/** A Lease and when it last changed. */
 export interface ObservedLease {
   lease: FencedLease;
   observation: Observation;
 }
 
-/** A task with all that belongs to it, as it was seen. */
+/** A snapshot of a task and its related objects. */
 export interface SeenTask {
   object: FencedTask;
   jobs: readonly JobObject[];
@@ -26,11 +26,11 @@ export interface SeenTask {
   lease: ObservedLease | undefined;
 }
 
-/** Kept of each task between two runs, in this process alone. */
+/** Per-task state kept in process memory between reconciles. */
 export interface TaskMemory {
-  /** What stands as it stands, and since when. */
+  /** Last observed values and when each changed. */
   stood: Map<string, { as: string; since: MonoTime }>;
-  /** The Job that cannot be made before this moment, and for which version of the task. */
+  /** Backoff for creating a Job, keyed by Job name and task generation. */
   paused: { job: string; until: MonoTime; delayMs: number } | undefined;
   history: PodHistory;
   /** The last write of the backup annotation, and when the next one for the same milestone is allowed. */
@@ -54,7 +54,7 @@ export const viewOf = (
   clock: Clock,
 ): TaskView => {
   const now = clock.mono();
-  /** `recordedMs`: for how long by what others wrote. Only a process that sees the task for the first time asks it. */
+  /** How long a value has been unchanged. `recordedMs`, from stored timestamps, is used only on the first observation. */
   const standsMs = (what: string, as: string, recordedMs = 0): number => {
     const known = memory.stood.get(what);
     if (known?.as === as) return elapsed(known.since, now);
@@ -64,9 +64,9 @@ export const viewOf = (
   };
   const task = loadTask(object);
   const held = task.attempts.findLast(({ end, held }) => end === undefined && held !== undefined)?.held;
-  // No longer than its Lease bears out, whatever this clock says.
+  // Capped by the Lease's own timestamps, in case this clock is ahead.
   const heldMs = lease === undefined ? 0 : heldSeconds(lease.lease, clock.wall()) * 1000;
-  // Counted from the end of the lease as it was at the last checkpoint: later than that by one term, never earlier.
+  // Measured from the lease expiry stored with the last checkpoint: up to one lease duration late, but never early.
   const acquired = parseMicroTime(lease?.lease.object.spec.acquireTime ?? "");
   const spokeMs = heldMs - msBetween(acquired, task.leaseEnds);
   const leaseMs =

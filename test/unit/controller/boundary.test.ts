@@ -15,7 +15,7 @@ const setup = async () => {
   return { world, process, old, next };
 };
 
-/** As a coordinator: the boundary learns of a grant before it is answered. */
+/** Grants like a coordinator: advances the boundary before returning the token. */
 const grantAt = async (world: World, boundary: FakeBoundary, attempt: typeof alice): Promise<Token> => {
   const token = await world.grant(attempt);
   expect(await boundary.advance(token, attempt)).toEqual({ outcome: "ok" });
@@ -36,7 +36,7 @@ describe("a boundary", () => {
     expect(token).toBeGreaterThan(noToken);
   });
 
-  test("that refuses stale writes: counted for whoever was granted the resource last", async () => {
+  test("has its rejected stale writes attributed to the latest grant", async () => {
     const { world, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -49,7 +49,7 @@ describe("a boundary", () => {
     expect(await refused()).toBe(5);
   });
 
-  test("that changes while somebody holds: the new one knows token and holder before the Lease names it", async () => {
+  test("is advanced to the current token and holder before a held Lease is bound to it", async () => {
     const { world, old, next } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -65,7 +65,7 @@ describe("a boundary", () => {
     expect((await world.lease()).view).toMatchObject({ holder: alice, credit: { token } });
   });
 
-  test("that was advanced for a Lease which then moves is advanced again", async () => {
+  test("is advanced again if the Lease changes during binding", async () => {
     const { world, old, next } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -84,7 +84,7 @@ describe("a boundary", () => {
     expect(next.granted).toBe(view.credit?.token);
   });
 
-  test("with a mark above the Lease: fresh credit above it, in the write that names the boundary", async () => {
+  test("with a mark above the Lease is bound in the same write as a higher token range", async () => {
     const { world, old, next } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -102,7 +102,7 @@ describe("a boundary", () => {
     expect(await next.advance(token, bob)).toEqual({ outcome: "ok" });
   });
 
-  test("that knows the token of one who gave it back is bound again: no newer token has to reach it", async () => {
+  test("with a released holder's token is bound without a new token", async () => {
     const { world, old, next } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -115,7 +115,7 @@ describe("a boundary", () => {
     expect((await world.lease()).view.credit?.token).toBe(token);
   });
 
-  test("that knows the holder's token under another attempt: the holder gets one of its own", async () => {
+  test("with the holder's token under another attempt causes a new token for the holder", async () => {
     const { world, old, next } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -130,7 +130,7 @@ describe("a boundary", () => {
     expect(next).toMatchObject({ holder: alice, granted: credit?.token });
   });
 
-  test("that was re-opened under fresh credit is bound to a Lease that nobody holds", async () => {
+  test("is bound to a free Lease after reopening with a new token range", async () => {
     const { world, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -142,7 +142,7 @@ describe("a boundary", () => {
     expect(old.closing).toBeUndefined();
   });
 
-  test("that is taken away leaves no hash behind", async () => {
+  test("has its hash cleared from the Lease when it is removed", async () => {
     const { world, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -159,7 +159,7 @@ describe("a boundary", () => {
     expect((await world.lease()).view.holder).toBe(alice);
   });
 
-  test("that does not answer: not ready, recorded once, ready again when it is back", async () => {
+  test("makes the resource unready while unreachable, with one event", async () => {
     const { world, process, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -177,8 +177,8 @@ describe("a boundary", () => {
   });
 });
 
-describe("marks", () => {
-  test("above the ceiling: the sequence is raised, and that is recorded", async () => {
+describe("a high-water mark", () => {
+  test("above the ceiling raises the sequence and emits an event", async () => {
     const { world, process, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -188,7 +188,7 @@ describe("marks", () => {
     expect(await world.store.read(key)).toMatchObject({ ceiling: 700n });
   });
 
-  test("that would burn the range: ImplausibleMark, until a floor of that height is given", async () => {
+  test("far above the ceiling is reported as ImplausibleMark until a matching floor is set", async () => {
     const { world, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -204,7 +204,7 @@ describe("marks", () => {
     await world.ready(60_000);
   });
 
-  test("below the Lease's token, which stood still for long: advanced again, and counted", async () => {
+  test("that stays below the Lease's token is advanced again and counted as a regression", async () => {
     const { world, process, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -216,7 +216,7 @@ describe("marks", () => {
     expect((await process.metrics.boundaryMarkRegressionsTotal.get()).values[0]?.value).toBe(1);
   });
 
-  test("the sequence and the Lease gone: the mark knows how far it went", async () => {
+  test("restores the sequence after both the sequence and the Lease are deleted", async () => {
     const { world, process, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -239,7 +239,7 @@ describe("marks", () => {
 });
 
 describe("a closed boundary", () => {
-  test("that cannot be opened is called closed, with the reason", async () => {
+  test("is reported as closed, with the cause, if reopening fails", async () => {
     const { world, process, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -254,7 +254,7 @@ describe("a closed boundary", () => {
     await process.stop();
   });
 
-  test("is opened at the Lease as read after its closing was seen", async () => {
+  test("is reopened at the Lease's token, read after the closing id was observed", async () => {
     const { world, process, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -269,7 +269,7 @@ describe("a closed boundary", () => {
     expect(world.reasons(process)).toContain("BoundaryClosed");
   });
 
-  test("without credit in the Lease: fresh credit is written first, and an old holder stays out", async () => {
+  test("is reopened above the old holder's token if the Lease has no token range", async () => {
     const { world, old } = await setup();
     await world.apply(behind("old"));
     await world.ready();
@@ -286,7 +286,7 @@ describe("a closed boundary", () => {
   });
 });
 
-test("effects of which nobody knows what became are a condition, an event and a number, until somebody decided", async () => {
+test("reports side effects with an unknown outcome in a condition, event and metric until they are reconciled", async () => {
   const { world, process, old } = await setup();
   await world.apply(behind("old"));
   await world.ready();

@@ -11,7 +11,7 @@ const bob = "user:b/2";
 const named = (label: string) => ({ pod: undefined, label });
 
 describe("a new resource", () => {
-  test("gets a Lease without holder, an open sequence, and one status write that says Ready", async () => {
+  test("gets a free Lease and an open sequence, and becomes Ready in one status write", async () => {
     const { world, process } = await makeReadyWorld();
     const lease = await world.lease();
     expect(lease.view).toMatchObject({ ours: true, holder: undefined, credit: undefined });
@@ -28,7 +28,7 @@ describe("a new resource", () => {
       tokens: { ceiling: "0" },
       transfers: [],
     });
-    // kubectl shows none before the first grant, and no 0.
+    // Before the first grant, kubectl should show an empty column instead of 0.
     expect((await world.status())?.tokens).not.toHaveProperty("granted");
     await world.clock.advance(60_000);
     expect(world.writes("one")).toEqual({
@@ -41,7 +41,7 @@ describe("a new resource", () => {
     expect(process.told[0]?.note).toContain("reduces overlap, does not exclude it");
   });
 
-  test("the status says that overlap is reduced, not excluded", async () => {
+  test("reports that a lease without a boundary only reduces overlap", async () => {
     const { world } = await makeReadyWorld();
     expect((await world.condition("BoundaryGuarded"))?.message).toContain(
       "reduces overlap, does not exclude it",
@@ -58,7 +58,7 @@ describe("a new resource", () => {
 });
 
 describe("ownership", () => {
-  test("a hand-over is mirrored and recorded: granted, given back, granted higher", async () => {
+  test("reports a grant, a release and the next grant in the status and events", async () => {
     const { world, process } = await makeReadyWorld();
     await world.grant(alice, named("worker-a"));
     await world.until("alice shown", async () => (await world.status())?.holder?.identity === alice);
@@ -97,7 +97,7 @@ describe("ownership", () => {
     expect(world.note(process, "LeaseReleased")).toEqual(["worker-a (token 1) gave the resource back"]);
   });
 
-  test("who came and went between two looks is named all the same: the Lease has only the identity", async () => {
+  test("keeps the names of holders that acquired and released between reconciles", async () => {
     const { world, process } = await makeReadyWorld();
     await world.grant(alice, named("worker-a"));
     await world.release();
@@ -146,7 +146,7 @@ describe("ownership", () => {
     });
   });
 
-  test("a lease that is renewed never expires, and costs no write", async () => {
+  test("a renewed lease does not expire and causes no controller writes", async () => {
     const { world } = await makeReadyWorld();
     await world.grant(alice);
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
@@ -161,7 +161,7 @@ describe("ownership", () => {
     expect((await world.status())?.holder?.display).toBe(alice);
   });
 
-  test("taken away by force: recorded with who and why", async () => {
+  test("records the user and reason of a force-release", async () => {
     const { world, process } = await makeReadyWorld();
     await world.grant(alice, named("worker-a"));
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
@@ -174,7 +174,7 @@ describe("ownership", () => {
     expect((await world.status())?.transfers?.at(-1)).toMatchObject({ from: alice, reason: "Forced" });
   });
 
-  test("history: who took it away stays known though the next one has it at once; logged and saved", async () => {
+  test("history: logs and saves a force-release that is immediately followed by a grant", async () => {
     const world = await makeWorld();
     const lines: object[] = [];
     const info = (fields: object, message: string) => {
@@ -185,7 +185,7 @@ describe("ownership", () => {
       log: { ...silentLogger, info },
       saveHistory: async (_, entries) => {
         saved.push(entries);
-        // One that fails holds nothing up, and is made up for.
+        // A failed save must not block the reconcile. The next save includes its entries.
         if (saved.length === 1) throw new Error("no database");
       },
     });
@@ -193,7 +193,7 @@ describe("ownership", () => {
     await world.ready();
     await world.grant(alice, named("worker-a"));
     await world.until("alice saved", () => saved.length === 1);
-    // Within the pause between two writes of the status.
+    // Both changes happen between two status writes.
     const since = world.mark();
     await world.force("bob: node is on fire");
     await world.grant(bob);
@@ -270,7 +270,7 @@ describe("ownership", () => {
     ]);
   });
 
-  test("what happened while no leader was there is recorded by the next one", async () => {
+  test("a new leader records the transfers that happened while there was no leader", async () => {
     const world = await makeWorld();
     const first = world.start("one");
     await world.apply();
@@ -292,7 +292,7 @@ describe("ownership", () => {
     await second.stop();
   });
 
-  test("the Lease deleted while held: made anew without holder, the loss recorded, the next token higher", async () => {
+  test("recreates a Lease deleted while held, records the loss and grants a higher token", async () => {
     const { world, process } = await makeReadyWorld();
     let last = 0n;
     for (let round = 0; round < 10; round += 1) {
@@ -313,8 +313,8 @@ describe("ownership", () => {
   });
 });
 
-describe("leading", () => {
-  test("a resource that stands as its status says costs a new leader no request", async () => {
+describe("leadership", () => {
+  test("a new leader sends no requests for a resource whose status is current", async () => {
     const world = await makeWorld();
     const first = world.start("one");
     await world.apply();
@@ -333,7 +333,7 @@ describe("leading", () => {
     await second.stop();
   });
 
-  test("a standby writes nothing, also at its end", async () => {
+  test("a standby writes nothing, even during shutdown", async () => {
     const world = await makeWorld();
     const standby = world.start("standby", { leading: false });
     await world.apply();
@@ -342,7 +342,7 @@ describe("leading", () => {
     expect(world.api.counts({ client: "standby" })).toEqual({});
   });
 
-  test("a deposed leader writes nothing more", async () => {
+  test("a replica stops writing when it loses leadership", async () => {
     const { world, process } = await makeReadyWorld();
     await process.depose();
     const since = world.mark();
@@ -354,7 +354,7 @@ describe("leading", () => {
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
   });
 
-  test("what is not written is not recorded", async () => {
+  test("emits no events until the status write succeeds", async () => {
     const world = await makeWorld();
     const process = world.start("one");
     const heal = world.api.fault(
@@ -370,7 +370,7 @@ describe("leading", () => {
     expect(world.reasons(process)).toEqual(["GuaranteeChanged"]);
   });
 
-  test("a conflict on the status is read again, and its events are recorded once", async () => {
+  test("retries after a status conflict and emits its events once", async () => {
     const { world, process } = await makeReadyWorld();
     await world.clock.advance(2000);
     world.api.fault({ client: "one", resource: "fencedresources/status" }, answered("Conflict"), 3);
@@ -380,9 +380,9 @@ describe("leading", () => {
     expect(world.note(process, "TokenGranted")).toHaveLength(1);
   });
 
-  test("a status write without an answer is read again, and its events are recorded once", async () => {
+  test("emits events once if the response to a status write is lost", async () => {
     const { world, process } = await makeReadyWorld();
-    // From here on a grant spends credit: one change, one status write.
+    // After this grant, tokens come from the reserved range, so each grant causes one status write.
     await world.grant(bob);
     await world.until("bob shown", async () => (await world.status())?.holder?.identity === bob);
     await world.clock.advance(2000);
@@ -398,7 +398,7 @@ describe("leading", () => {
 });
 
 describe("the Lease", () => {
-  test("a foreign one of our name stays as it is and is named", async () => {
+  test("is reported and not modified if it belongs to another application", async () => {
     const world = await makeWorld();
     await world.client.create(leaseKind, {
       metadata: { namespace, name: leaseName(name) },
@@ -421,7 +421,7 @@ describe("the Lease", () => {
     await world.ready(60_000);
   });
 
-  test("one without our label that nobody holds is adopted, and what it claims is not believed", async () => {
+  test("is adopted without its token annotations if it is unlabeled and free", async () => {
     const world = await makeWorld();
     const made = await world.client.create(leaseKind, {
       metadata: { namespace, name: leaseName(name), labels: { team: "a" } },
@@ -451,7 +451,7 @@ describe("the Lease", () => {
 });
 
 describe("the sequence", () => {
-  test("a floor raises it, and is recorded", async () => {
+  test("is raised to the floor, with an event", async () => {
     const { world, process } = await makeReadyWorld();
     await world.grant(alice);
     await world.apply({ tokens: { floor: "5000" } });
@@ -462,7 +462,7 @@ describe("the sequence", () => {
     expect(await world.grant(bob)).toBe(5001n);
   });
 
-  test("resource deleted and made again: tokens go on", async () => {
+  test("continues after the resource is deleted and recreated", async () => {
     const { world } = await makeReadyWorld();
     const before = await world.grant(alice);
     await world.release();
@@ -474,7 +474,7 @@ describe("the sequence", () => {
     expect(await world.grant(bob)).toBeGreaterThan(before);
   });
 
-  test("the sequence forced away with the Lease: not ready until a floor is given", async () => {
+  test("requires a floor if it is deleted together with the Lease", async () => {
     const { world, process } = await makeReadyWorld();
     await world.grant(alice);
     await world.until("alice shown", async () => (await world.status())?.tokens?.ceiling === "64");
@@ -499,7 +499,7 @@ describe("the sequence", () => {
     await next.stop();
   });
 
-  test("the sequence forced away alone: the Lease knows how far it went", async () => {
+  test("is recovered from the Lease after deletion", async () => {
     const { world } = await makeReadyWorld();
     await world.grant(alice);
     await world.removeSequence();
@@ -507,7 +507,7 @@ describe("the sequence", () => {
     expect(await world.store.read(key)).toMatchObject({ base: 64n });
   });
 
-  test("a copy is opened anew with a safety jump", async () => {
+  test("is reopened with a safety jump if it is a copy", async () => {
     const { world } = await makeReadyWorld();
     await world.grant(alice);
     await world.writeSequence({ uid: "another" });
@@ -517,7 +517,7 @@ describe("the sequence", () => {
     expect(await world.store.read(key)).toMatchObject({ base: 64n + 2n ** 20n, ceiling: 64n + 2n ** 20n });
   });
 
-  test("one of another cluster is left alone", async () => {
+  test("is not modified if it belongs to another cluster", async () => {
     const { world } = await makeReadyWorld();
     await world.writeSequence({ issuer: "another", ceiling: "5" });
     await world.until(
@@ -543,7 +543,7 @@ describe("the sequence", () => {
     });
   });
 
-  test("a restore that the watch notices: raised above everything seen, old credit taken away", async () => {
+  test("is raised above all observed tokens, and the Lease drained, when the watch detects a restore", async () => {
     const { world, process } = await makeReadyWorld();
     await world.grant(alice);
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
@@ -572,7 +572,7 @@ describe("the sequence", () => {
     expect(await world.grant("user:c/3")).toBeGreaterThan(last + 2n ** 20n);
   });
 
-  test("a Lease above the sequence: the sequence went back, and is raised above the Lease", async () => {
+  test("is raised above the Lease if it was rolled back", async () => {
     const { world } = await makeReadyWorld();
     await world.grant(alice);
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
@@ -588,7 +588,7 @@ describe("the sequence", () => {
 });
 
 describe("TokenRegression", () => {
-  test("stands while the sequence cannot be raised", async () => {
+  test("is reported until the sequence can be raised", async () => {
     const { world } = await makeReadyWorld();
     await world.grant(alice);
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
@@ -610,7 +610,7 @@ describe("TokenRegression", () => {
 });
 
 describe("spec and deletion", () => {
-  test("suspended: not ready, and says what to do", async () => {
+  test("a suspended resource is not ready, and its condition explains how to resume", async () => {
     const world = await makeWorld();
     world.start("one");
     await world.apply({ suspend: true });
@@ -620,7 +620,7 @@ describe("spec and deletion", () => {
     await world.ready();
   });
 
-  test("a boundary that this version cannot serve: not ready, and says so", async () => {
+  test("an unsupported boundary type makes the resource unready", async () => {
     const world = await makeWorld();
     world.start("one");
     await world.apply({
@@ -640,7 +640,7 @@ describe("spec and deletion", () => {
     expect(await world.condition("Ready")).toMatchObject({ status: "False", reason: "BoundaryNotGuarded" });
   });
 
-  test("deletion waits for nobody, and the Lease stays", async () => {
+  test("deletion is immediate and keeps the Lease", async () => {
     const world = await makeWorld();
     world.start("one");
     const made = await world.apply();
@@ -668,7 +668,7 @@ describe("waiters", () => {
       { status: { waitersByReplica: { [replica]: entry } } },
     );
 
-  test("summed over replicas; a report that stands still for a minute counts no more", async () => {
+  test("sums the replicas' reports and drops those unchanged for a minute", async () => {
     const { world } = await makeReadyWorld();
     await world.grant(alice, named("worker-a"));
     await report(world, "r1", { count: 2, beat: 1 });

@@ -1,4 +1,4 @@
-/** Boundaries in memory that keep the rules of the port, and remember in which order they were told what. */
+/** In-memory implementations of the Boundary interface that log their calls in order. */
 import type { Boundaries } from "../../../src/boundary/access.ts";
 import type { Advance, Boundary } from "../../../src/boundary/port.ts";
 import type { HolderId } from "../../../src/core/lease.ts";
@@ -10,10 +10,10 @@ export class FakeBoundary implements Boundary {
   closing: string | undefined;
   reachable = true;
   unknown = 0;
-  /** Writes with an old token that it refused so far. */
+  /** The number of stale writes rejected so far. */
   stale = 0n;
   readonly log: string[] = [];
-  /** Runs before an advance is judged. */
+  /** Runs before an advance is evaluated. */
   onAdvance: (() => Promise<void>) | undefined;
 
   async advance(token: Token, holder: HolderId): Promise<Advance> {
@@ -60,7 +60,7 @@ export class FakeBoundary implements Boundary {
   }
 }
 
-/** A boundary per name of the first table; `None` has none. */
+/** Selects a boundary by the name of the resource's first table. Type `None` has no boundary. */
 export const fakeBoundaries = (known: Record<string, FakeBoundary>): Boundaries => ({
   async find(resource, leaseUid) {
     if (resource.boundary.type === "None") return { kind: "none", hash: undefined };
@@ -72,7 +72,7 @@ export const fakeBoundaries = (known: Record<string, FakeBoundary>): Boundaries 
   },
 });
 
-/** `spec` of a resource behind the boundary of this name. */
+/** A resource spec that selects the fake boundary named `table`. */
 export const behind = (table: string) => ({
   boundary: {
     type: "PostgreSQL",

@@ -1,4 +1,4 @@
-/** Many tasks with many attempts each: what the API server is asked to write, and how large the objects become. */
+/** Measures API server writes and object sizes for many tasks with many attempts. */
 import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
 import { jobNameLabel, taskLabel } from "../../../src/api/names.ts";
@@ -26,7 +26,7 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each: few writes, and obj
   /** Bytes of the largest task, by how many attempts it has had. */
   const sizes: number[] = [];
   const jobs: string[] = [];
-  /** Those that the controller lets go: their time begins when their end is on record. */
+  /** Jobs that have a TTL, which the controller sets after recording their outcome. */
   const over: string[] = [];
   const onCommit = ({ resource, before, now }: Commit): void => {
     if (now === undefined) return;
@@ -48,7 +48,7 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each: few writes, and obj
   const { coordinator, cache, transport } = await world.replica("controller");
   const tasks = tasksFor({ transport: api.transport({ name: "attempts" }), clock });
 
-  /** All that a pod, its agent and its kubelet do. */
+  /** Simulates one attempt's pod, agent and kubelet. */
   const attempt = async (job: string): Promise<void> => {
     const [name = "", number] = job.split("-");
     const resource = { namespace, name };

@@ -1,4 +1,4 @@
-/** Controllers of tasks on an API server in memory. What Job controller, kubelet and agent do, the test does. */
+/** Task controllers on an in-memory API server. The test acts as the Job controller, kubelet and agent. */
 import type { FencedTaskStatus } from "../../../src/api/fenced-task.ts";
 import type { JobObject } from "../../../src/api/k8s.ts";
 import { jobNameLabel, taskLabel } from "../../../src/api/names.ts";
@@ -14,7 +14,7 @@ import { leadTasks, tasksFor } from "../../support/tasks.ts";
 
 const namespace = "shop";
 const ref = { namespace, name: "import" };
-/** What a CronJob's template would be. */
+/** A minimal Job template. */
 export const template = {
   spec: { template: { spec: { containers: [{ name: "app", image: "import:1" }] } } },
 };
@@ -26,7 +26,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
   const coordinator = await world.replica("coordinator");
   const told: string[] = [];
   const effects = { sent: 0, unknown: 0 };
-  /** Committed together with data, at this moment. */
+  /** The time of the last transactional checkpoint. */
   const committed: { at: MonoTime | undefined } = { at: undefined };
   const record: TasksDeps["events"]["record"] = ({ reason, note }) => void told.push(`${reason}: ${note}`);
   const tasks = tasksFor({ transport: api.transport({ name: "attempts" }), clock }, record);
@@ -39,7 +39,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
     written(await admin.create(fencedTaskKind, { ...rest, metadata: ref }));
   };
 
-  /** A controller that leads, whoever else does. */
+  /** Starts a controller as leader, bypassing the election. */
   const lead = async (name: string, more: Partial<TaskControllerDeps> = {}) => {
     const { transport, cache } = await world.replica(name);
     return leadTasks(
@@ -81,7 +81,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
   const jobs = async (): Promise<JobObject[]> => (await admin.list(jobKind, { namespace })).items;
   const job = async (name: string) => (await jobs()).find(({ metadata }) => metadata.name === name);
 
-  /** The pod of a Job as soon as that is there; it waits for the resource. */
+  /** Waits for the Job and creates its pod, which does not hold the resource yet. */
   const pod = async (of: string) => {
     await until(`there is a Job ${of}`, async () => (await job(of)) !== undefined);
     const made = written(
@@ -103,7 +103,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
     };
     return {
       report,
-      /** Acquires, is taken as an attempt, and runs. */
+      /** Acquires the resource, registers the attempt and marks the pod as running. */
       async begin() {
         const grant = await world.within(coordinator.acquire(who, { waitMs: 30_000 }), 30_000);
         if (grant.outcome !== "granted") throw new Error(JSON.stringify(grant));
@@ -133,7 +133,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
         const speaker = { owner: holder.owner, holds: true, leaseEnds };
         return tasks.send(ref, { kind: "checkpoint", sequence, value: `row ${sequence}`, token, speaker });
       },
-      /** Its app says itself that all is done. */
+      /** Reports completion from the application. */
       complete: () =>
         tasks.send(ref, {
           kind: "ended",
@@ -145,11 +145,11 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
           openEffects: 0,
           maxAttempts: 3,
         }),
-      /** No renewal and no word comes from it any more. */
+      /** Stops renewing the lease. */
       silence() {
         held = undefined;
       },
-      /** Its app ends, its agent gives the resource back, its Job has that on record. */
+      /** Simulates an application exit: releases the lease and finishes the pod and Job. */
       async exit(exitCode: number, more: object = {}) {
         if (held !== undefined) await coordinator.release(who, held.token);
         held = undefined;
@@ -166,7 +166,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
         );
       },
       remove: async () => written(await admin.remove(podKind, at, {})),
-      /** Its Job is suspended while it works, as by Kueue for somebody more important. */
+      /** Suspends the running Job, as Kueue does on preemption. */
       async preempt() {
         written(await admin.patch(jobKind, { namespace, name: of }, { spec: { suspend: true } }));
         if (held !== undefined) await coordinator.release(who, held.token);

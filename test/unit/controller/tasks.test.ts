@@ -1,4 +1,4 @@
-/** The controller of tasks, with its watches, on an API server in memory. */
+/** Tests the task controller and its watches against an in-memory API server. */
 import { describe, expect, test } from "vitest";
 import { noActivity } from "../../../src/core/task-retry.ts";
 import { wallTime } from "../../../src/core/time.ts";
@@ -8,7 +8,7 @@ import { answered, answerLost, makeBarrier, requestLost } from "../../harness/in
 import { written } from "../../support/actor.ts";
 import { makeTaskWorld, template } from "./task-world.ts";
 
-/** The task as it was applied, under a controller that leads until the end of the test. */
+/** Creates a task and a controller that leads until the test ends. */
 const applied = async (
   spec?: object,
   more?: Parameters<Awaited<ReturnType<typeof makeTaskWorld>>["lead"]>[1],
@@ -19,7 +19,7 @@ const applied = async (
   return { ...world, stop, [Symbol.asyncDispose]: stop };
 };
 
-/** The same, and its first attempt has begun. */
+/** Like `applied`, and also starts the first attempt. */
 const begun = async (...how: Parameters<typeof applied>) => {
   const world = await applied(...how);
   const first = await world.pod("import-1");
@@ -32,7 +32,7 @@ const evicted = {
 };
 
 describe("one task", () => {
-  test("one Job, one attempt, success: in six writes", async () => {
+  test("succeeds with one Job, one attempt and six writes", async () => {
     await using world = await begun();
     await world.reaches("Running");
     await world.first.exit(0);
@@ -51,7 +51,7 @@ describe("one task", () => {
     });
   });
 
-  test("three failures of the app, with a doubling backoff, and it has failed", async () => {
+  test("fails after three application failures, with exponential backoff", async () => {
     await using world = await applied();
     const times: number[] = [];
     for (const name of ["import-1", "import-2", "import-3"]) {
@@ -70,7 +70,7 @@ describe("one task", () => {
     expect(times[2]).toBeGreaterThanOrEqual((times[1] ?? 0) + 20_000);
   });
 
-  test("evicted twenty times with three attempts allowed: not failed, and no larger than after ten", async () => {
+  test("survives twenty evictions with maxAttempts 3, and its status stops growing after ten", async () => {
     await using world = await applied({ jobTemplate: template, backoffSeconds: 0 });
     const sizes: number[] = [];
     for (let round = 1; round <= 20; round += 1) {
@@ -88,7 +88,7 @@ describe("one task", () => {
     expect(sizes.at(-1)).toBeLessThan((sizes[9] ?? 0) * 1.1);
   });
 
-  test("its attempt falls silent: the next one begins, and what the first still ends with changes nothing", async () => {
+  test("replaces an attempt that stops renewing, and ignores its late outcome", async () => {
     await using world = await begun({ jobTemplate: template, backoffSeconds: 0 });
     world.first.silence();
     const second = await world.pod("import-2");
@@ -104,10 +104,10 @@ describe("one task", () => {
     ]);
   });
 
-  test("over its time: it failed, its Job is stopped and stays", async () => {
+  test("fails after its deadline, and its Job is stopped but not deleted", async () => {
     await using world = await applied({ jobTemplate: template, activeDeadlineSeconds: 60, maxAttempts: 1 });
     const pod = await world.pod("import-1");
-    // Waiting does not count.
+    // Time spent waiting for the resource does not count toward the deadline.
     await world.clock.advance(120_000);
     await pod.begin();
     await world.clock.advance(50_000);
@@ -119,7 +119,7 @@ describe("one task", () => {
     await world.until("stopped", async () => (await world.job("import-1"))?.spec.activeDeadlineSeconds === 1);
   });
 
-  test("over its time while its boundary does not answer: stopped at once, and the status says why it has no end", async () => {
+  test("is stopped at its deadline while the boundary is unreachable, and reports why the outcome is pending", async () => {
     let isSilent = true;
     const activity = async () => {
       if (isSilent) throw new Error("the boundary does not answer");
@@ -143,7 +143,7 @@ describe("one task", () => {
     expect(await world.status()).toMatchObject({ reason: "DeadlineExceeded", failures: 1, conditions: [] });
   });
 
-  test("an effect that is still on its way when the attempt ends is waited for", async () => {
+  test("waits for a side effect that is in flight when the attempt ends", async () => {
     await using world = await begun();
     world.effects.sent = 1;
     await world.first.exit(0);
@@ -153,7 +153,7 @@ describe("one task", () => {
     await world.reaches("NeedsReconciliation", 300_000);
   });
 
-  test("a checkpoint that was committed with the data is progress", async () => {
+  test("counts a transactional checkpoint as progress", async () => {
     const spec = { jobTemplate: template, progressDeadlineSeconds: 60, maxAttempts: 1 };
     await using world = await begun(spec);
     for (let minute = 0; minute < 4; minute += 1) {
@@ -164,7 +164,7 @@ describe("one task", () => {
     await world.until("stopped", async () => (await world.job("import-1"))?.spec.activeDeadlineSeconds === 1);
   });
 
-  test("over its time while nobody can say how far its data has come: stopped all the same", async () => {
+  test("is stopped at its active deadline even if the checkpoint query fails", async () => {
     const spec = { jobTemplate: template, progressDeadlineSeconds: 20, activeDeadlineSeconds: 60 };
     const activity = async () => noActivity;
     const checkpointMs = () => Promise.reject(new Error("the boundary does not answer"));
@@ -175,7 +175,7 @@ describe("one task", () => {
     await world.until("stopped", isStopped);
   });
 
-  test("an effect outside of which nobody knows: somebody must look, and its Job stays until then", async () => {
+  test("needs reconciliation for a side effect with an unknown outcome, and keeps its Job until then", async () => {
     const spec = { ...template.spec, ttlSecondsAfterFinished: 60 };
     await using world = await begun({ jobTemplate: { spec } });
     world.effects.unknown = 1;
@@ -214,7 +214,7 @@ describe("a new leader every minute", () => {
   test.each([
     ["activeDeadlineSeconds", "DeadlineExceeded"],
     ["progressDeadlineSeconds", "ProgressDeadlineExceeded"],
-  ])("%s goes on", async (field, reason) => {
+  ])("does not reset %s", async (field, reason) => {
     const world = await underMany({ [field]: 150, maxAttempts: 1 });
     await world.minute();
     expect(await world.status()).toMatchObject({ state: "Running" });
@@ -222,7 +222,7 @@ describe("a new leader every minute", () => {
     expect(await world.status()).toMatchObject({ state: "Failed", attempts: [{ reason }] });
   });
 
-  test("a checkpoint counts under the next one", async () => {
+  test("honors checkpoints saved under the previous leader", async () => {
     const world = await underMany({ progressDeadlineSeconds: 100, maxAttempts: 1 });
     for (const sequence of [1, 2, 3]) {
       expect(await world.pod.checkpoint(sequence)).toMatchObject({ outcome: "accepted" });
@@ -233,7 +233,7 @@ describe("a new leader every minute", () => {
     expect(await world.status()).toMatchObject({ state: "Failed" });
   });
 
-  test("the back-off goes on", async () => {
+  test("does not reset the backoff", async () => {
     const world = await underMany({ backoffSeconds: 100 });
     await world.pod.exit(1);
     await world.minute();
@@ -242,7 +242,7 @@ describe("a new leader every minute", () => {
     expect(await world.jobs()).toEqual(["import-1", "import-2"]);
   });
 
-  test("a clock that is an hour ahead ends nothing", async () => {
+  test("does not end an attempt if the new leader's clock is an hour ahead", async () => {
     const world = await underMany({ activeDeadlineSeconds: 600, progressDeadlineSeconds: 600 });
     const { clock } = world;
     await world.minute({ clock: { ...clock, wall: () => wallTime(clock.wall() + 3_600_000_000n) } });
@@ -250,8 +250,8 @@ describe("a new leader every minute", () => {
   });
 });
 
-describe("no second run that nobody asked for", () => {
-  test("two controllers see one task in the same moment: one attempt, one Job", async () => {
+describe("duplicate run prevention", () => {
+  test("two concurrent controllers create one attempt and one Job", async () => {
     const world = await makeTaskWorld();
     const together = makeBarrier();
     world.api.fault({ resource: "fencedtasks/status" }, together.fault, 2);
@@ -268,26 +268,23 @@ describe("no second run that nobody asked for", () => {
   test.each([
     ["before its Job is made", requestLost],
     ["after it was made", answerLost],
-  ])(
-    "the controller ends as an attempt starts, %s: the next one goes on with the same",
-    async (_when, fault) => {
-      const world = await makeTaskWorld();
-      world.api.fault({ verb: "create", resource: "jobs", client: "one" }, fault, 100);
-      const stop = await world.lead("one");
-      await world.apply();
-      await world.until("a Job was sent", async () => (world.writes("one")["create jobs"] ?? 0) > 0);
-      await stop();
-      const next = await world.lead("two");
-      const pod = await world.pod("import-1");
-      expect(await pod.begin()).toBe("accepted");
-      await world.clock.advance(60_000);
-      expect(await world.jobs()).toEqual(["import-1"]);
-      expect(await world.status()).toMatchObject({ state: "Running", attemptsStarted: 1 });
-      await next();
-    },
-  );
+  ])("if the controller stops %s, the next leader resumes the same attempt", async (_when, fault) => {
+    const world = await makeTaskWorld();
+    world.api.fault({ verb: "create", resource: "jobs", client: "one" }, fault, 100);
+    const stop = await world.lead("one");
+    await world.apply();
+    await world.until("a Job was sent", async () => (world.writes("one")["create jobs"] ?? 0) > 0);
+    await stop();
+    const next = await world.lead("two");
+    const pod = await world.pod("import-1");
+    expect(await pod.begin()).toBe("accepted");
+    await world.clock.advance(60_000);
+    expect(await world.jobs()).toEqual(["import-1"]);
+    expect(await world.status()).toMatchObject({ state: "Running", attemptsStarted: 1 });
+    await next();
+  });
 
-  test("pod and Job deleted by hand after the end: nothing runs again", async () => {
+  test("deleting the pod and Job of a finished task does not rerun it", async () => {
     await using world = await begun();
     await world.first.exit(0);
     await world.reaches("Succeeded");
@@ -297,7 +294,7 @@ describe("no second run that nobody asked for", () => {
     expect(await world.jobs()).toEqual([]);
   });
 
-  test("deleted while it runs, with its Job left behind, and made anew: the old one has no say, the new one waits for it", async () => {
+  test("a recreated task rejects updates from its orphaned Job and waits for that Job to finish", async () => {
     await using world = await begun();
     await world.reaches("Running");
     written(await world.admin.remove(fencedTaskKind, world.ref, {}));
@@ -316,7 +313,7 @@ describe("no second run that nobody asked for", () => {
     expect(await world.jobs()).toEqual(["import-1", "import-2"]);
   });
 
-  test("its lease runs out in the second after its success was stored: it stays done", async () => {
+  test("a task stays Succeeded if its lease expires right after completion", async () => {
     await using world = await begun();
     expect(await world.first.complete()).toMatchObject({ outcome: "accepted" });
     world.first.silence();
@@ -327,7 +324,7 @@ describe("no second run that nobody asked for", () => {
     expect(await world.jobs()).toEqual(["import-1"]);
   });
 
-  test("Kueue suspends its Job and lets it go on later: the same Job, another attempt, and no failure", async () => {
+  test("a Job that Kueue suspends and resumes provides the next attempt without counting a failure", async () => {
     await using world = await begun();
     await world.reaches("Running");
     await world.first.preempt();
@@ -351,7 +348,7 @@ describe("no second run that nobody asked for", () => {
     expect(await world.jobs()).toEqual(["import-1"]);
   });
 
-  test("its Job vanished after the resource was given back, and nobody saw the end: somebody must look", async () => {
+  test("a task needs reconciliation if its Job is deleted after the release, before the outcome is observed", async () => {
     await using world = await begun();
     await world.reaches("Running");
     await world.stop();
@@ -365,7 +362,7 @@ describe("no second run that nobody asked for", () => {
     await next();
   });
 
-  test("a Job that vanished before it had the resource is made again, as the same attempt", async () => {
+  test("a Job deleted before acquiring the resource is recreated for the same attempt", async () => {
     await using world = await applied();
     const pod = await world.pod("import-1");
     await pod.remove();
@@ -376,8 +373,8 @@ describe("no second run that nobody asked for", () => {
   });
 });
 
-describe("Jobs that cannot be made", () => {
-  test("refused: told in the API server's words, retried with backoff, forgotten once it is made", async () => {
+describe("Job creation failures", () => {
+  test("reports the API server's rejection, retries with backoff and clears the condition on success", async () => {
     const world = await makeTaskWorld();
     const heal = world.api.fault({ verb: "create", resource: "jobs" }, answered("Forbidden"), 1000);
     const stop = await world.lead("one");
@@ -404,7 +401,7 @@ describe("Jobs that cannot be made", () => {
     await stop();
   });
 
-  test("refused, and the template is corrected: tried at once", async () => {
+  test("retries a rejected Job immediately after a spec change", async () => {
     const world = await makeTaskWorld();
     world.api.fault({ verb: "create", resource: "jobs" }, answered("Invalid"));
     const stop = await world.lead("one");
@@ -417,7 +414,7 @@ describe("Jobs that cannot be made", () => {
     await stop();
   });
 
-  test("made, and its pod cannot be: told after half a minute, forgotten once there is one", async () => {
+  test("reports a Job without a pod after 30 s, until the pod exists", async () => {
     await using world = await applied();
     await world.clock.advance(29_000);
     expect(await world.status()).toMatchObject({ reason: "Created" });
@@ -434,7 +431,7 @@ describe("Jobs that cannot be made", () => {
     expect(await pod.begin()).toBe("accepted");
   });
 
-  test("a Job of that name is somebody else's: left alone, and the attempt gets another name", async () => {
+  test("uses another name if an unrelated Job has the attempt's name", async () => {
     const world = await makeTaskWorld();
     const theirs = { metadata: { namespace: "shop", name: "import-1" }, spec: {} };
     const before = written(await world.admin.create(jobKind, theirs));
@@ -447,7 +444,7 @@ describe("Jobs that cannot be made", () => {
   });
 });
 
-test("the leader counts tasks by state, and nobody who does not lead", async () => {
+test("only the leader exports task counts by state", async () => {
   const world = await makeTaskWorld();
   const metrics = makeMetrics({ perResource: false });
   const counts = async () => {
@@ -469,7 +466,7 @@ test("the leader counts tasks by state, and nobody who does not lead", async () 
   expect(await counts()).toEqual({});
 });
 
-test("Jobs from elsewhere: their ends are judged, nothing is made, and each run begins the task anew", async () => {
+test("records the outcomes of external Jobs as new runs, and creates no Jobs", async () => {
   await using world = await applied({});
   for (const [name, code, state] of [
     ["nightly-1", 0, "Succeeded"],

@@ -1,4 +1,4 @@
-/** A controller on an API server in memory, in time that the test moves, and somebody who acts as the coordinator. */
+/** A controller on an in-memory API server, with a fake clock and a stand-in for the coordinator. */
 import { onTestFinished } from "vitest";
 import type { FencedResource, FencedResourceStatus } from "../../../src/api/fenced-resource.ts";
 import type { FencedSequence } from "../../../src/api/fenced-sequence.ts";
@@ -22,7 +22,7 @@ const ref = { namespace, name };
 
 export type World = Awaited<ReturnType<typeof makeWorld>>;
 
-/** One process, and the events that it told. */
+/** A controller process and the events that it emitted. */
 export interface Process extends ControllerProcess {
   told: Happening[];
 }
@@ -35,7 +35,7 @@ export const makeWorld = async () => {
   written(await client.create(namespaceKind, { metadata: { name: namespace } }));
   const actor = makeActor({ client, clock, random, issuer }, ref);
 
-  /** Lets time pass in steps until it is so; throws after `limitMs`. */
+  /** Advances the clock until `check` passes. Throws after `limitMs`. */
   const until = async (what: string, check: () => boolean | Promise<boolean>, limitMs = 30_000) => {
     for (let passed = 0; passed <= limitMs; passed += 50) {
       if (await check()) return;
@@ -107,7 +107,7 @@ export const makeWorld = async () => {
     async removeSequence(): Promise<void> {
       written(await client.remove(fencedSequenceKind, { name: sequenceName(key) }, {}));
     },
-    /** Puts a foreign status into the sequence. */
+    /** Overwrites the sequence's status, bypassing the store. */
     async writeSequence(change: Partial<NonNullable<FencedSequence["status"]>>): Promise<void> {
       const object = await sequence();
       if (object.status === undefined) throw new Error("the sequence is not open");
@@ -126,7 +126,7 @@ export const makeWorld = async () => {
   };
 };
 
-/** One controller that leads, and a resource that is ready. */
+/** Starts a leader and waits for its resource to become Ready. */
 export const makeReadyWorld = async () => {
   const world = await makeWorld();
   const process = world.start("one");
