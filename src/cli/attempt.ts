@@ -73,7 +73,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
       say("the task has already succeeded: skipping the command");
       return "skipped";
     }
-    say(`the task takes no attempt: ${textOf(begun)}`);
+    say(`cannot begin a task attempt: ${textOf(begun)}`);
     return failureOf(begun);
   }
   const { checkpoint } = begun.value;
@@ -93,17 +93,18 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
   const path = `/${random.uuid()}`;
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     if (request.url !== path || request.method !== "POST")
-      return answer(response, 404, "post a text to FENCELINE_CHECKPOINT_URL\n");
+      return answer(response, 404, "not found: POST the checkpoint to FENCELINE_CHECKPOINT_URL\n");
     const value = await readBody(request, checkpointMaxBytes);
     if (value === undefined || Buffer.byteLength(value) > checkpointMaxBytes)
-      return answer(response, 413, `a checkpoint is a text of at most ${checkpointMaxBytes} bytes\n`);
+      return answer(response, 413, `the checkpoint is too large: the limit is ${checkpointMaxBytes} bytes\n`);
     // An empty body usually comes from an unset shell variable and would overwrite the stored checkpoint.
-    if (value === "") return answer(response, 400, "the checkpoint is empty: post a text\n");
+    if (value === "") return answer(response, 400, "the checkpoint is empty: send it as the request body\n");
     // The next attempt receives the checkpoint in an environment variable, which cannot contain NUL.
-    if (value.includes("\0")) return answer(response, 400, "the checkpoint has a NUL in it: post a text\n");
+    if (value.includes("\0"))
+      return answer(response, 400, "the checkpoint contains a NUL byte: encode it as base64\n");
     // U+FFFD replaces invalid UTF-8, so the next attempt would receive different bytes than were posted.
     if (value.includes("\uFFFD"))
-      return answer(response, 400, "the checkpoint is no text in UTF-8: post it as base64\n");
+      return answer(response, 400, "the checkpoint is not valid UTF-8: encode it as base64\n");
     const kept = await checkpoints.keep(value);
     if (kept.kind === "ok") answer(response, 204);
     else answer(response, failureOf(kept) === "unreachable" ? 503 : 409, `${textOf(kept)}\n`);
@@ -120,7 +121,7 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
     try {
       let told = false;
       const onPause = (reply: Unanswered): void => {
-        if (!told) say(`the task does not know yet that this ended: ${textOf(reply)}: asking again`);
+        if (!told) say(`cannot report the outcome to the task: ${textOf(reply)}: retrying`);
         told = true;
       };
       const until = AbortSignal.any([lost, interrupted.signal]);
@@ -162,12 +163,12 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
         return exitCode("lost", true);
       }
       if (ended.kind !== "ok") {
-        say(`the task does not take this end: ${textOf(ended)}`);
+        say(`the task did not accept this outcome: ${textOf(ended)}`);
         return exitCode(lost.aborted ? "lost" : failureOf(ended), true);
       }
       const { state, reason } = ended.value;
       if (how !== 0 || state === "Succeeded") return how;
-      say(`the command ended well, and the task is ${state} (${reason}): see fenceline tasks show ${task}`);
+      say(`the command exited 0, but the task is ${state} (${reason}): see fenceline tasks show ${task}`);
       return exitCode("failed", true);
     },
   };

@@ -57,7 +57,7 @@ const sourceOf = (
   if (host && port) return { from: "cluster", host, port };
   throw new CliError(
     "usage",
-    `no cluster: ${home} is not there; name a file by --kubeconfig${otherwise}${orStartDev(env)}`,
+    `no cluster: ${home} does not exist; set --kubeconfig${otherwise}${orStartDev(env)}`,
   );
 };
 

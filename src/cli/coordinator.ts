@@ -39,7 +39,7 @@ export interface CoordinatorAccess {
 /** Validates `--reason`, which every operator decision requires. */
 export const checkedReason = (reason: string | undefined): string => {
   if (reason !== undefined && peopleText.safeParse(reason).success) return reason;
-  throw new CliError("usage", "--reason goes on record: give 1 to 128 printable characters");
+  throw new CliError("usage", "--reason is required for the audit record: use 1 to 128 printable characters");
 };
 
 /**
@@ -51,10 +51,10 @@ export const checkedReason = (reason: string | undefined): string => {
 export const valueOf = <T>(reply: Reply<T>, what: string, look: string): T => {
   if (reply.kind === "ok") return reply.value;
   if (reply.kind === "refused")
-    throw new CliError("failed", `${what}: refused (${reply.problem.code}): ${reply.problem.detail}`);
+    throw new CliError("failed", `${what}: rejected (${reply.problem.code}): ${reply.problem.detail}`);
   throw new CliError(
     "unreachable",
-    `${what}: the coordinator did not answer: ${reply.message}; look with ${look}`,
+    `${what}: the coordinator did not respond: ${reply.message}; check the current state with ${look}`,
   );
 };
 
@@ -72,21 +72,21 @@ const readable = (flag: string, path: string): string | undefined => {
     text = readFileSync(path, "utf8");
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
-    throw new CliError("usage", `cannot read ${flag} ${path}: ${code}: name a file that can be read`);
+    throw new CliError("usage", `cannot read ${flag} ${path}: ${code}: check the path and its permissions`);
   }
   if (text.trim() === "")
-    throw new CliError("usage", `${flag} ${path} is empty: write there what it is to hold`);
+    throw new CliError("usage", `${flag} ${path} is empty: check the path and the file's contents`);
   return text;
 };
 
 const checkServer = (flag: string, text: string): void => {
   const url = URL.parse(text);
   if (url === null || url.protocol !== "https:" || url.hostname === "")
-    throw new CliError("usage", `${flag} ${text} is no address: write https://host:8443`);
+    throw new CliError("usage", `${flag} ${text} is not a valid URL: use https://host:8443`);
   if (url.username !== "" || url.password !== "" || url.search !== "" || url.hash !== "")
     throw new CliError(
       "usage",
-      `${flag} takes host, port and at most a path: the caller is named by --token-file`,
+      `${flag} must contain only a host, port and optional path: pass credentials with --token-file`,
     );
 };
 
@@ -121,12 +121,12 @@ const bearerOf = async (
     if (!(error instanceof KubeError) || error.status !== 404) throw error;
     throw new CliError(
       "failed",
-      `there is no service account ${account}: create it, or name another by --service-account namespace/name`,
+      `there is no service account ${account}: create it, or select another with --service-account namespace/name`,
     );
   });
   return () =>
     tokens().catch((error: unknown) => {
-      throw new NoAnswer(`no token for ${account}: ${messageOf(error)}`, { cause: error });
+      throw new NoAnswer(`cannot get a bearer token for ${account}: ${messageOf(error)}`, { cause: error });
     });
 };
 
@@ -178,12 +178,12 @@ export const reach = async (
     );
   const authorities = caFile === undefined ? undefined : readable("--ca-file", caFile);
   if (authorities?.includes("-----BEGIN CERTIFICATE-----") === false)
-    throw new CliError("usage", `--ca-file ${caFile} holds no certificate in PEM form`);
+    throw new CliError("usage", `--ca-file ${caFile} contains no certificate in PEM format`);
   const asUser = tokenFile === undefined && serviceAccount === undefined;
   if (asUser && !decides && server === undefined && findDev(deps.env) === undefined)
     throw new CliError(
       "usage",
-      "no fenceline dev runs here: start it in another terminal. In a cluster --service-account or --token-file is required: it identifies the holder",
+      "fenceline dev is not running: start it in another terminal. In a cluster --service-account or --token-file is required: it identifies the holder",
     );
   if (asUser && !decides)
     throw new CliError("usage", "--token-file or --service-account is required: it identifies the holder");
@@ -193,15 +193,15 @@ export const reach = async (
   if (token !== undefined && !bearerPattern.test(token.trim()))
     throw new CliError(
       "usage",
-      `--token-file ${tokenFile} holds no bearer token: one word, and nothing else`,
+      `--token-file ${tokenFile} contains no valid bearer token: expected a single token without spaces`,
     );
   const account = serviceAccount?.includes("/") ? serviceAccount : `${namespace}/${serviceAccount}`;
   if (serviceAccount !== undefined && !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(account))
-    throw new CliError("usage", `--service-account ${account} is no name: write namespace/name`);
+    throw new CliError("usage", `--service-account ${account} is not a valid name: use namespace/name`);
   // Loaded lazily: a worker that sets `--server` and `--token-file` needs no Kubernetes client.
   const connection =
     server === undefined || tokenFile === undefined
-      ? (await import("./cluster.ts")).connect(flags, deps, ", or the coordinator by --server")
+      ? (await import("./cluster.ts")).connect(flags, deps, " or --server")
       : undefined;
   try {
     const locate = async (name: string) =>

@@ -32,7 +32,7 @@ export const fileText = (flag: string, path: string): string => {
     return new TextDecoder(byteOrderMarks[bytes.toString("hex", 0, 2)] ?? "utf-8").decode(bytes);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
-    throw new CliError("usage", `cannot read ${flag} ${path}: ${code}: name a file that can be read`);
+    throw new CliError("usage", `cannot read ${flag} ${path}: ${code}: check the path and its permissions`);
   }
 };
 
@@ -47,11 +47,14 @@ export const readAddresses = (
       : fileText("--database-url-file", databaseUrlFile);
   // psql treats an empty URL as the user's default database, but an empty file is almost certainly a mistake.
   if (databaseUrlFile !== undefined && url?.trim() === "")
-    throw new CliError("usage", `--database-url-file ${databaseUrlFile}: it is empty: write the URL there`);
+    throw new CliError(
+      "usage",
+      `--database-url-file ${databaseUrlFile}: the file is empty: it must contain the database URL`,
+    );
   if (url === undefined)
     throw new CliError(
       "usage",
-      `no database is named: give --database-url-file, or set ${urlVariable} or PGHOST`,
+      `no database is specified: pass --database-url-file, or set ${urlVariable} or PGHOST`,
     );
   const ca = caFile === undefined ? undefined : fileText("--ca-file", caFile);
   const parsed = parseDatabaseUrl(url, ca, env);

@@ -60,7 +60,7 @@ export const throughCluster = async (
     }
     throw new CliError(
       "unreachable",
-      `no pod of the Service ${service} in ${home} is ready: see fenceline doctor, or name an address by --server`,
+      `no pod of the Service ${service} in ${home} is ready: see fenceline doctor, or set --server`,
     );
   };
   const read = async () =>

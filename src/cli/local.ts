@@ -14,8 +14,7 @@ export const useDev = (
   flag: string,
 ): DevServer | undefined => {
   const dev = others.every((other) => !other) ? findDev(env) : undefined;
-  if (dev !== undefined)
-    stderr.write(`fenceline: at the fenceline dev of this machine (${flag} names another)\n`);
+  if (dev !== undefined) stderr.write(`fenceline: using the local fenceline dev (override with ${flag})\n`);
   return dev;
 };
 
@@ -26,7 +25,5 @@ export const orStartDev = (env: CliDeps["env"]): string =>
 /** Reminds the user that an environment variable overrides the running dev server. */
 export const notDev = ({ env, stderr }: DevLookupDeps, by: string): void => {
   if (findDev(env) !== undefined)
-    stderr.write(
-      `fenceline: at the cluster that ${by} names, not at the fenceline dev of this machine (without it you ask that one)\n`,
-    );
+    stderr.write(`fenceline: using the cluster from ${by} (unset it to use the local fenceline dev)\n`);
 };

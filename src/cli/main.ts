@@ -12,15 +12,15 @@ export const runCli = async (deps: CliDeps): Promise<number> => {
   const ended: Ended = { code: 0, ofExec: false };
 
   const program = new Command(name)
-    .description("Fencing tokens for Kubernetes: who may write, and who may not any more.")
+    .description("Fencing tokens for Kubernetes: grant leases and reject writes from stale holders.")
     .configureOutput({ writeOut: (text) => stdout.write(text), writeErr: () => {} })
     .configureHelp({ showGlobalOptions: true })
     .exitOverride()
     .option("-n, --namespace <name>", "namespace (default: the context's)")
-    .option("--context <name>", "context of the kubeconfig")
+    .option("--context <name>", "kubeconfig context to use")
     .option(
       "--kubeconfig <file>",
-      "default: KUBECONFIG, else a fenceline dev that runs here, else .kube/config in HOME, else the pod's own cluster",
+      "kubeconfig file (default: KUBECONFIG, then a local fenceline dev, then .kube/config in HOME, then in-cluster credentials)",
     );
 
   addCommands(program, deps, ended);

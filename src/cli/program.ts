@@ -38,22 +38,25 @@ export const addCommands = (program: Command, deps: CliDeps, ended: Ended): void
 const addServers = (program: Command, deps: CliDeps): void => {
   program
     .command("controller")
-    .description("run coordinator and controller")
-    .requiredOption("--config <file>", "configuration, see docs/reference/configuration.md")
+    .description("run the coordinator and controller")
+    .requiredOption("--config <file>", "configuration file; see docs/reference/configuration.md")
     .action(({ config }: { config: string }) => deps.controller({ config }));
 
   program
     .command("gateway")
-    .description("run the gateway to services that cannot compare tokens")
-    .requiredOption("--config <file>", "configuration, see docs/guides/gateway.md")
+    .description("run the gateway for services that cannot check fencing tokens")
+    .requiredOption("--config <file>", "configuration file; see docs/guides/gateway.md")
     .action(({ config }: { config: string }) => deps.gateway({ config }));
 
   program
     .command("agent")
     .description(
-      "hold the rights of a pod, as its sidecar: configured by its environment, see docs/reference/agent-api.md",
+      "run the sidecar that holds a pod's leases; for its environment variables, see docs/reference/agent-api.md",
     )
-    .argument("[gate]", "wait until the agent holds them, as an init container that can fail")
+    .argument(
+      "[gate]",
+      "run as an init container that waits for the agent's leases and fails if they cannot be acquired",
+    )
     .action(() => {
       throw new CliError("usage", "agent takes no options: it is configured by its environment");
     });
@@ -63,16 +66,19 @@ const addServers = (program: Command, deps: CliDeps): void => {
 const addDev = (program: Command, deps: CliDeps): void => {
   const dev = program
     .command("dev")
-    .description("Fenceline on this machine, in memory: to try it and to develop against, not for production")
+    .description("run a local in-memory Fenceline for evaluation and development, not for production")
     .option("-f, --file <file...>", "manifests to apply: files, directories, or - for standard input")
     .option("-R, --recursive", "also read the subdirectories of -f")
-    .option("--keep <folder>", "keep the state there, and go on with it")
-    .addOption(new Option("--port <port>", "of the coordinator").default(devDefaults.port, "a free one"))
-    .option("--lease <seconds>", "of resources that are made on first use", devDefaults.lease)
-    .option("--database-url-file <file>", "guard tables in this PostgreSQL, by a login that owns them")
+    .option("--keep <folder>", "persist state in this directory and resume from it")
+    .addOption(new Option("--port <port>", "coordinator port").default(devDefaults.port, "any free port"))
+    .option("--lease <seconds>", "lease duration for resources created on first use", devDefaults.lease)
+    .option(
+      "--database-url-file <file>",
+      "file with the URL of a PostgreSQL database to guard; the role must own the tables",
+    )
     .option("--profiles <file>", "custom gateway profiles")
-    .option("--postgres", "bring a PostgreSQL along")
-    .option("-o, --output <form>", "json: a line when it is ready, and one for each event")
+    .option("--postgres", "also start a local PostgreSQL server")
+    .option("-o, --output <form>", "json: print one line when ready and one per event")
     .allowExcessArguments()
     .action((flags: DevFlags, self: Command) => {
       const [word] = self.args;
@@ -80,7 +86,7 @@ const addDev = (program: Command, deps: CliDeps): void => {
       if (word === undefined) return deps.dev({ ...flags, ...(namespace !== undefined && { namespace }) });
       throw new CliError(
         "usage",
-        `there is no fenceline dev ${word}: see fenceline dev --help; manifests are named by -f`,
+        `unknown command: fenceline dev ${word}: see fenceline dev --help; use -f to apply manifests`,
       );
     });
   for (const [fault, { help }] of Object.entries(devFaults))
@@ -88,7 +94,7 @@ const addDev = (program: Command, deps: CliDeps): void => {
       .command(fault)
       .configureHelp({ showGlobalOptions: false })
       .allowExcessArguments(false)
-      .argument("<holder>", "its name, or ns/name of what it holds")
+      .argument("<holder>", "holder name, or ns/name of the resource it holds")
       .description(help)
       .action(async (holder: string) =>
         (await import("./commands/dev.ts")).inject(fault as DevFault, holder, deps),
@@ -96,13 +102,13 @@ const addDev = (program: Command, deps: CliDeps): void => {
   dev
     .command("write")
     .configureHelp({ showGlobalOptions: false })
-    .description("under exec: write to the scratch boundary, which refuses a stale token")
+    .description("write to the scratch boundary, which rejects stale tokens; run under fenceline exec")
     .argument("<text>")
     .action(async (text: string) => (await import("./commands/dev.ts")).write(text, deps));
   dev
     .command("read")
     .configureHelp({ showGlobalOptions: false })
-    .description("print what stands there")
+    .description("print a resource's value in the scratch boundary")
     .argument("<ns/name>")
     .action(async (text: string) => (await import("./commands/dev.ts")).read(text, deps));
 };
@@ -110,20 +116,20 @@ const addDev = (program: Command, deps: CliDeps): void => {
 const addExec = (program: Command, deps: CliDeps, ended: Ended): void => {
   const execCommand = program
     .command("exec")
-    .description("run a command under a token: renewed while it runs, stopped when the right is lost")
+    .description("run a command while holding a lease, and stop it if the lease is lost")
     .usage("--resource <ns/name> | --task <ns/name> [options] -- <command> [args...]")
-    .argument("[command...]", "after --")
-    .option("--resource <ns/name>", "what must have one writer at a time")
-    .option("--task <ns/name>", "as an attempt at a FencedTask, which names the resource")
+    .argument("[command...]", "command and arguments, after --")
+    .option("--resource <ns/name>", "FencedResource to acquire")
+    .option("--task <ns/name>", "run as an attempt of this FencedTask and acquire its resource")
     .option("--skip-succeeded", "with --task: exit 0 if the task has already succeeded")
-    .option("--wait <seconds>", "give up after this long (default: wait for as long as it takes)")
-    .option("--no-wait", "do not wait while another one holds it")
-    .option("--grace <seconds>", "between SIGTERM and SIGKILL when the right is lost", "10")
+    .option("--wait <seconds>", "maximum time to wait for the lease (default: no limit)")
+    .option("--no-wait", "exit immediately if the resource is held")
+    .option("--grace <seconds>", "time between SIGTERM and SIGKILL when the lease is lost", "10")
     .option(
       "--gateway [url]",
       "set FENCELINE_GATEWAY_URL to a base URL for provider SDKs; url is needed with --server",
     )
-    .option("--label <text>", "what people see as the holder's name (default: that of this machine)")
+    .option("--label <text>", "display name of the holder (default: the host name)")
     .action(async (words: string[], _: unknown, self: Command) => {
       const { exec } = await import("./commands/exec.ts");
       ended.code = await exec(self.optsWithGlobals<ExecFlags>(), afterDashes(words, deps.argv), deps);
@@ -138,9 +144,9 @@ const addExec = (program: Command, deps: CliDeps, ended: Ended): void => {
 const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
   program
     .command("get")
-    .description("list resources: who holds them, with which token")
-    .argument("[ns/name]", "one of them")
-    .option("-A, --all-namespaces", "in every namespace")
+    .description("list resources with their holders and tokens")
+    .argument("[ns/name]", "show only this resource")
+    .option("-A, --all-namespaces", "include all namespaces")
     .option("-o, --output <form>", "wide, json or yaml")
     .action(async (text: string | undefined, _: unknown, self: Command) => {
       const { get } = await import("./commands/get.ts");
@@ -149,7 +155,7 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
 
   program
     .command("describe")
-    .description("everything about one resource, and what to do about it")
+    .description("show a resource's state, conditions and ownership transfers")
     .argument("<ns/name>")
     .action(async (text: string, _: unknown, self: Command) => {
       const { describe } = await import("./commands/describe.ts");
@@ -158,7 +164,7 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
 
   program
     .command("why")
-    .description("who has a resource, who waits, and what has to happen before the next one is granted it")
+    .description("explain who holds a resource, who is waiting and when it can be granted next")
     .argument("<ns/name>")
     .action(async (text: string, _: unknown, self: Command) => {
       const { why } = await import("./commands/why.ts");
@@ -167,9 +173,9 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
 
   databaseOptions(
     program.command("history"),
-    "the installation's, for more than the last 20: holds postgres://user:password@host:5432/database",
+    "read more than the last 20 holders from the installation's database; the file contains postgres://user:password@host:5432/database",
   )
-    .description("who held a resource, from when until when, and why it moved")
+    .description("list a resource's holders and why each lease ended")
     .argument("<ns/name>")
     .option("-o, --output <form>", "json or yaml")
     .action(async (text: string, _: unknown, self: Command) => {
@@ -179,10 +185,10 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
 
   program
     .command("watch")
-    .description("print each change of hands as it happens")
-    .argument("[ns/name]", "one of them")
-    .option("-A, --all-namespaces", "in every namespace")
-    .option("-o, --output <form>", "wide or json, a line each")
+    .description("print ownership transfers as they happen")
+    .argument("[ns/name]", "show only this resource")
+    .option("-A, --all-namespaces", "include all namespaces")
+    .option("-o, --output <form>", "wide or json (one object per line)")
     .action(async (text: string | undefined, _: unknown, self: Command) => {
       const { watch } = await import("./commands/watch.ts");
       ended.code = await watch(text, self.optsWithGlobals<GetFlags>(), deps);
@@ -190,14 +196,12 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
 
   databaseOptions(
     program.command("doctor"),
-    "also whether workers may write to the tables that are guarded there: holds postgres://user:password@host:5432/database",
+    "also check worker privileges on this database's guarded tables; the file contains postgres://user:password@host:5432/database",
   )
-    .description(
-      "check cluster, installation and resources, and say what to do; exit code 1 if there is an error",
-    )
-    .option("--pre", "before an installation: only what it needs")
-    .option("--as <ns/account>", "also whether this service account may hold resources")
-    .option("--wait <seconds>", "ask again until no error is left, for at most this long")
+    .description("check the cluster, installation and resources and suggest fixes; exits 1 on errors")
+    .option("--pre", "check only installation prerequisites")
+    .option("--as <ns/account>", "also check that this ServiceAccount can acquire resources")
+    .option("--wait <seconds>", "repeat the checks until no errors remain, up to this timeout")
     .option("-o, --output <form>", "json")
     .action(async (_: unknown, self: Command) => {
       const { doctor } = await import("./commands/doctor.ts");
@@ -206,7 +210,7 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
 
   program
     .command("support-bundle")
-    .description("print what a bug report needs, without secrets, to be read before it is sent")
+    .description("print redacted diagnostics for a bug report; review them before sharing")
     .action(async (_: unknown, self: Command) => {
       const { supportBundle } = await import("./commands/support-bundle.ts");
       await supportBundle(self.optsWithGlobals<ClusterFlags>(), deps);
@@ -215,10 +219,10 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
   coordinatorOptions(
     program
       .command("release")
-      .description("take a resource away from its holder; the next grant has a higher token")
+      .description("force-release a resource from its holder; the next grant has a higher token")
       .argument("<ns/name>")
-      .option("--force", "needed: the holder's work may still run")
-      .option("--reason <text>", "why, for the record"),
+      .option("--force", "required: confirms that the holder may still be running")
+      .option("--reason <text>", "reason for the audit record (required)"),
   ).action(async (text: string, _: unknown, self: Command) => {
     const { release } = await import("./commands/release.ts");
     await release(text, self.optsWithGlobals<ReleaseFlags>(), deps);
@@ -228,45 +232,43 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
 const addGuard = (program: Command, deps: CliDeps, ended: Ended): void => {
   const guard = program
     .command("guard")
-    .description("the guard in a PostgreSQL database: it refuses writes without the right token");
-  guardOptions(guard.command("plan"), "print the SQL of an installation").action(
+    .description("manage the PostgreSQL guard, which rejects writes without a valid fencing token");
+  guardOptions(guard.command("plan"), "print the installation SQL without running it").action(
     async (flags: GuardFlags) => {
       (await import("./commands/guard.ts")).plan(flags, deps);
     },
   );
   guardOptions(
     guard.command("install"),
-    "install, upgrade or repair it; without --table the schema, and all that is guarded",
+    "install, upgrade or repair the guard; without --table, the schema and all existing guards",
   ).action(async (flags: GuardFlags) => (await import("./commands/guard.ts")).install(flags, deps));
   guardOptions(
     guard.command("verify"),
-    "see it refuse, and list the ways around it; exit code 1 if one is open",
+    "test that stale writes are rejected and list bypasses; exits 1 if a bypass is open",
   )
     .option("-o, --output <form>", "json")
     .action(async (flags: GuardFlags) => {
       ended.code = await (await import("./commands/guard.ts")).verify(flags, deps);
     });
-  guardOptions(guard.command("remove"), "take the guard of a table away, or all of it")
-    .option("--all", "the whole schema, with its marks: old tokens are believed again")
+  guardOptions(guard.command("remove"), "remove the guard from tables or from the whole database")
+    .option("--all", "drop the schema and its high-water marks; stale tokens are accepted again")
     .action(async (flags: GuardFlags) => (await import("./commands/guard.ts")).remove(flags, deps));
 };
 
 const addEffects = (program: Command, deps: CliDeps): void => {
-  const effects = program
-    .command("effects")
-    .description("what was done outside under a token: was it charged?");
+  const effects = program.command("effects").description("inspect and resolve external side effects");
   databaseOptions(effects.command("list"))
-    .description("those without a known end")
-    .argument("[ns/name]", "of one resource")
-    .option("--all", "those that have ended too")
+    .description("list unresolved effects")
+    .argument("[ns/name]", "list only this resource's effects")
+    .option("--all", "include resolved effects")
     .option("-o, --output <form>", "json")
     .action(async (resource: string | undefined, _: unknown, self: Command) =>
       (await import("./commands/effects.ts")).list(resource, self.optsWithGlobals<EffectFlags>(), deps),
     );
   databaseOptions(effects.command("show"))
-    .description("one effect: each time it was sent, and what the other side said")
-    .argument("<ns/name>", "its resource")
-    .argument("<effect>", "its name and id, as charge/4711")
+    .description("show an effect, each time it was sent, and the provider's response")
+    .argument("<ns/name>", "resource that the effect belongs to")
+    .argument("<effect>", "effect name and ID, such as charge/4711")
     .option("-o, --output <form>", "json")
     .action(async (resource: string, effect: string, _: unknown, self: Command) =>
       (await import("./commands/effects.ts")).show(
@@ -277,11 +279,11 @@ const addEffects = (program: Command, deps: CliDeps): void => {
       ),
     );
   databaseOptions(effects.command("reconcile"))
-    .description("say what became of an effect that is unknown, after looking on the other side")
-    .argument("<ns/name>", "its resource")
-    .argument("<effect>", "its name and id, as charge/4711")
+    .description("record the outcome of an unknown effect after checking with the provider")
+    .argument("<ns/name>", "resource that the effect belongs to")
+    .argument("<effect>", "effect name and ID, such as charge/4711")
     .option("--outcome <outcome>", "succeeded, rejected or compensated")
-    .option("--reason <text>", "how you know, for the record")
+    .option("--reason <text>", "evidence of the outcome, for the audit record (required)")
     .action(async (resource: string, effect: string, _: unknown, self: Command) =>
       (await import("./commands/effects.ts")).reconcile(
         resource,
@@ -292,12 +294,15 @@ const addEffects = (program: Command, deps: CliDeps): void => {
     );
   coordinatorOptions(
     effects.command("probe"),
-    "the gateway, as https://host:8443 (default: that of the cluster, through its API server)",
+    "gateway URL, such as https://host:8443 (default: port forwarding through the API server)",
   )
-    .description("let the gateway ask the service what became of an effect that is unknown")
-    .argument("<ns/name>", "its resource")
-    .argument("<effect>", "its name and id, as charge/4711")
-    .option("--authorization-file <file>", "holds the header Authorization for the service, as Bearer ...")
+    .description("have the gateway query the provider for the outcome of an unknown effect")
+    .argument("<ns/name>", "resource that the effect belongs to")
+    .argument("<effect>", "effect name and ID, such as charge/4711")
+    .option(
+      "--authorization-file <file>",
+      "file with the provider's Authorization header value, such as Bearer ...",
+    )
     .action(async (resource: string, effect: string, _: unknown, self: Command) =>
       (await import("./commands/effects.ts")).probe(
         resource,
@@ -309,20 +314,18 @@ const addEffects = (program: Command, deps: CliDeps): void => {
 };
 
 const addTasks = (program: Command, deps: CliDeps): void => {
-  const tasks = program
-    .command("tasks")
-    .description("work that is taken over without being done twice: FencedTasks and their attempts");
+  const tasks = program.command("tasks").description("inspect and manage FencedTasks and their attempts");
   tasks
     .command("list")
-    .description("where each stands")
-    .option("-A, --all-namespaces", "in every namespace")
+    .description("list tasks and their states")
+    .option("-A, --all-namespaces", "include all namespaces")
     .option("-o, --output <form>", "wide, json or yaml")
     .action(async (_: unknown, self: Command) =>
       (await import("./commands/tasks.ts")).list(self.optsWithGlobals<TaskFlags>(), deps),
     );
   tasks
     .command("show")
-    .description("one task: each attempt at it, and what became of it")
+    .description("show a task and the outcome of each attempt")
     .argument("<ns/name>")
     .option("-o, --output <form>", "json or yaml")
     .action(async (text: string, _: unknown, self: Command) =>
@@ -331,13 +334,13 @@ const addTasks = (program: Command, deps: CliDeps): void => {
   const decision = (verb: "retry" | "cancel" | "reconcile", description: string): Command =>
     coordinatorOptions(tasks.command(verb).description(description))
       .argument("<ns/name>")
-      .option("--reason <text>", "why, for the record")
+      .option("--reason <text>", "reason for the audit record (required)")
       .action(async (text: string, _: unknown, self: Command) =>
         (await import("./commands/tasks.ts"))[verb](text, self.optsWithGlobals<DecisionFlags>(), deps),
       );
-  decision("retry", "begin one anew that has ended").option("--from-start", "not from its last checkpoint");
-  decision("cancel", "no further attempt: it has failed");
-  decision("reconcile", "say how one ended of which nobody knows").option(
+  decision("retry", "restart a task that has ended").option("--from-start", "ignore the last checkpoint");
+  decision("cancel", "mark a task as Failed and start no more attempts");
+  decision("reconcile", "record the outcome of a task in NeedsReconciliation").option(
     "--outcome <outcome>",
     "Succeeded or Failed",
   );
@@ -346,8 +349,8 @@ const addTasks = (program: Command, deps: CliDeps): void => {
 const addTexts = (program: Command, deps: CliDeps): void => {
   program
     .command("runbook")
-    .description("print what an alert or a code of doctor means, whom it hurts, and what to do")
-    .argument("[code]", "as FL010 in a condition or an event, or the name of an alert (default: list them)")
+    .description("print the meaning, impact and fix of an alert or doctor code")
+    .argument("[code]", "alert name, or a code such as FL010 from a condition or event (default: list all)")
     .action(async (word: string | undefined) => {
       const { runbook } = await import("./commands/runbook.ts");
       deps.stdout.write(runbook(word, deps.stdout.columns));
@@ -356,7 +359,7 @@ const addTexts = (program: Command, deps: CliDeps): void => {
   program
     .command("crds")
     .description("print the custom resource definitions, for kubectl apply -f -")
-    .option("--policies", "and the admission policies")
+    .option("--policies", "also print the admission policies")
     .action(async ({ policies }: { policies?: boolean }) => {
       const { crds } = await import("./commands/crds.ts");
       deps.stdout.write(crds(policies === true));
@@ -370,29 +373,26 @@ const addTexts = (program: Command, deps: CliDeps): void => {
 
 const databaseOptions = (
   command: Command,
-  file = "holds postgres://user:password@host:5432/database (default: FENCELINE_DATABASE_URL, then as psql)",
+  file = "file containing postgres://user:password@host:5432/database (default: FENCELINE_DATABASE_URL, then psql's environment variables)",
 ): Command =>
   command
     .option("--database-url-file <file>", file)
-    .option(
-      "--ca-file <file>",
-      "certificates to trust for the database, PEM (default: those of the platform)",
-    );
+    .option("--ca-file <file>", "PEM CA bundle for the database (default: system CAs)");
 
 const guardOptions = (command: Command, description: string): Command =>
   databaseOptions(command.description(description))
     .option("--table <[schema.]table...>", "tables to guard; may be repeated")
-    .option("--resource <ns/name>", "the resource whose token is wanted")
-    .option("--mode <mode>", "Hold: any number of writes under a token; Once: one", "Hold")
-    .option("--advance <when>", "OnGrant, or OnFirstWrite", "OnGrant");
+    .option("--resource <ns/name>", "resource whose fencing token the tables require")
+    .option("--mode <mode>", "Hold: any number of writes per token; Once: one write per token", "Hold")
+    .option("--advance <when>", "when the high-water mark advances: OnGrant or OnFirstWrite", "OnGrant");
 
 const coordinatorOptions = (
   command: Command,
-  server = "the coordinator, as https://host:8443 (default: that of the cluster, through its API server)",
+  server = "coordinator URL, such as https://host:8443 (default: port forwarding through the API server)",
 ): Command =>
   command
     .option("--server <url>", server)
-    .option("--ca-file <file>", "certificates to trust for it, PEM (default: those that this machine trusts)")
+    .option("--ca-file <file>", "PEM CA bundle for the server (default: system CAs)")
     .option(
       "--token-file <file>",
       "authenticate with a bearer token for the audience fenceline; reread when the file changes",

@@ -22,10 +22,10 @@ const facts = (one: ResourceView, now: WallTime): [string, string][] => {
     ...(state.holder === null ? [] : ([["Identity", state.holder]] satisfies [string, string][])),
     ...(state.acquired === null ? [] : ([["Since", ago(state.acquired, now)]] satisfies [string, string][])),
     ["Lease", `${leaseText(one, now)}; ${spec.lease.durationSeconds} s, renewed every ${every} s`],
-    ...(forced === undefined ? [] : ([["Taken away", forced]] satisfies [string, string][])),
+    ...(forced === undefined ? [] : ([["Force-released", forced]] satisfies [string, string][])),
     [
       "Tokens",
-      `${state.highestToken === "0" ? "none yet" : `${state.highestToken} granted`}, up to ${status?.tokens?.ceiling ?? "0"} reserved for the next grants (store ${state.store}, floor ${spec.tokens.floor})`,
+      `${state.highestToken === "0" ? "none yet" : `${state.highestToken} granted`}, up to ${status?.tokens?.ceiling ?? "0"} reserved for future grants (store ${state.store}, floor ${spec.tokens.floor})`,
     ],
     [
       "Boundary",

@@ -13,7 +13,7 @@ const needScratch = ({ env }: CliDeps): void => {
   if (findDev(env)?.databaseUrlFile !== undefined)
     throw new CliError(
       "usage",
-      "this fenceline dev guards a database: write and read there, with the token in FENCELINE_TOKEN",
+      "this fenceline dev guards a database: read and write that database directly, using the token in FENCELINE_TOKEN",
     );
 };
 
@@ -24,16 +24,13 @@ export const ask = async (
 ): Promise<JsonAnswer> => {
   const found = findDev(env);
   if (found === undefined)
-    throw new CliError("unreachable", "no fenceline dev runs here: start it in another terminal");
+    throw new CliError("unreachable", "fenceline dev is not running: start it in another terminal");
   const http = makeHttpClient({ ...found, bearerFile: found.tokenFile, clock });
   try {
     return await http.send({ ...request, timeoutMs: answerMs });
   } catch (error) {
     if (!(error instanceof NoAnswer)) throw error;
-    throw new CliError(
-      "unreachable",
-      `fenceline dev does not answer: ${error.message}: end it, and start it again`,
-    );
+    throw new CliError("unreachable", `fenceline dev is not responding: ${error.message}: restart it`);
   } finally {
     http.close();
   }
@@ -55,7 +52,7 @@ export const inject = async (fault: DevFault, holder: string, deps: CliDeps): Pr
 export const write = async (text: string, deps: CliDeps): Promise<void> => {
   const { FENCELINE_TOKEN: token, FENCELINE_RESOURCE: resource } = deps.env;
   if (resource === undefined)
-    throw new CliError("usage", "run it under fenceline exec, which names resource and token");
+    throw new CliError("usage", "FENCELINE_RESOURCE is not set: run this command under fenceline exec");
   needScratch(deps);
   const answer = await ask(deps, {
     method: "POST",
@@ -72,7 +69,7 @@ export const write = async (text: string, deps: CliDeps): Promise<void> => {
 /** Prints what the scratch boundary holds for a resource. */
 export const read = async (text: string, deps: CliDeps): Promise<void> => {
   if (!/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(text))
-    throw new CliError("usage", `${text} is no resource: write namespace/name, in lower case`);
+    throw new CliError("usage", `${text} is not a valid resource name: use namespace/name, in lower case`);
   needScratch(deps);
   const answer = await ask(deps, { method: "GET", path: `/dev/scratch/${text}` });
   if (answer.status !== 200) throw new CliError("failed", detailOf(answer));

@@ -23,7 +23,7 @@ const shown = {
   ok: { word: "ok", style: "green" },
   warning: { word: "warning", style: "yellow" },
   error: { word: "error", style: "red" },
-  unknown: { word: "could not look", style: "yellow" },
+  unknown: { word: "not checked", style: "yellow" },
 } as const;
 
 const width = Math.max(...Object.values(shown).map(({ word }) => word.length)) + 2;
@@ -55,7 +55,7 @@ const againMs = 2_000;
 const secondsOf = (text: string | undefined): number => {
   if (text === undefined) return 0;
   if (/^\d{1,6}$/.test(text)) return Number(text);
-  throw new CliError("usage", `--wait ${text}: give seconds`);
+  throw new CliError("usage", `--wait ${text}: expected a number of seconds`);
 };
 
 const isWell = (reports: readonly CheckReport[]): boolean =>
@@ -69,14 +69,14 @@ const mustExist = async (client: KubeClient, namespace: string): Promise<void> =
     throw error;
   });
   if (found?.outcome === "absent")
-    throw new CliError("failed", `there is no namespace ${namespace}: correct -n, or leave it out`);
+    throw new CliError("failed", `there is no namespace ${namespace}: correct or omit -n`);
 };
 
 export const doctor = async (flags: DoctorFlags, deps: CliDeps): Promise<number> => {
   const { output, as: worker, pre = false } = flags;
-  if (output !== undefined && output !== "json") throw new CliError("usage", `-o ${output}: give json`);
+  if (output !== undefined && output !== "json") throw new CliError("usage", `-o ${output}: expected json`);
   if (worker !== undefined && !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(worker))
-    throw new CliError("usage", `--as ${worker}: write namespace/serviceaccount`);
+    throw new CliError("usage", `--as ${worker}: use namespace/serviceaccount`);
   const { clock, stdout } = deps;
   const until = clock.mono() + secondsOf(flags.wait) * 1000;
   const { client, transport, local, close } = connect(flags, deps);
@@ -84,7 +84,7 @@ export const doctor = async (flags: DoctorFlags, deps: CliDeps): Promise<number>
     await close();
     throw new CliError(
       "usage",
-      "--pre and --as ask a cluster, and this is the fenceline dev of this machine: name one by --kubeconfig",
+      "--pre and --as require a cluster, but the target is the local fenceline dev: set --kubeconfig",
     );
   }
   const logins =

@@ -97,7 +97,7 @@ export const withGateway = async <T>(
     if (!(error instanceof NoAnswer)) throw error;
     throw new CliError(
       "unreachable",
-      `the gateway does not answer: ${error.message}: check that it is running`,
+      `the gateway is not responding: ${error.message}: check that it is running`,
     );
   } finally {
     await access.close();
@@ -110,11 +110,7 @@ const gatewayResources = async (
   flags: ClusterFlags,
   deps: CliDeps,
 ): Promise<string[]> => {
-  const connection = (await import("../cluster.ts")).connect(
-    flags,
-    deps,
-    ", or the ledger by --database-url-file",
-  );
+  const connection = (await import("../cluster.ts")).connect(flags, deps, " or --database-url-file");
   try {
     const [namespace = connection.namespace, name] = resource?.split("/") ?? [];
     const { client } = connection;
@@ -131,7 +127,7 @@ const gatewayResources = async (
     if (names.length === 0)
       throw new CliError(
         "usage",
-        `no database is named, and ${resource === undefined ? `namespace ${namespace} has no` : `${resource} is not a`} FencedResource of type Gateway: give --database-url-file, or set FENCELINE_DATABASE_URL`,
+        `no database is specified, and ${resource === undefined ? `namespace ${namespace} has no` : `${resource} is not a`} FencedResource of type Gateway: pass --database-url-file, or set FENCELINE_DATABASE_URL`,
       );
     if (resource === undefined)
       deps.stderr.write(`fenceline: showing only Gateway resources in namespace ${namespace}\n`);

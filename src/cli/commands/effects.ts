@@ -26,17 +26,17 @@ export interface ProbeFlags extends CoordinatorFlags {
 }
 
 const meaning: Record<EffectState, string> = {
-  intended: "not sent yet: the next call of the worker sends it",
-  sent: "on its way: its sender waits for an answer",
-  unknown: "nobody knows whether it was done: look on the other side for the key",
+  intended: "not sent yet: the worker's next call sends it",
+  sent: "in flight: the sender is waiting for a response",
+  unknown: "the operation may have been applied: look up its idempotency key at the provider",
   succeeded: "done",
-  rejected: "refused by the other side: nothing happened there",
-  compensated: "done, and taken back",
+  rejected: "the provider did not apply the operation",
+  compensated: "applied, then reversed",
 };
 
 const jsonOf = ({ output }: EffectFlags): boolean => {
   if (output !== undefined && output !== "json")
-    throw new CliError("usage", `-o ${output}: effects are printed as a table, or json`);
+    throw new CliError("usage", `-o ${output}: expected json, or omit -o for a table`);
   return output === "json";
 };
 
@@ -44,7 +44,7 @@ const jsonOf = ({ output }: EffectFlags): boolean => {
 const resourceOf = (text: string, { namespace }: Pick<EffectFlags, "namespace">): string => {
   const resource = text.includes("/") || namespace === undefined ? text : `${namespace}/${text}`;
   if (/^[^/\s]+\/[^/\s]+$/.test(resource)) return resource;
-  throw new CliError("usage", `${printable(text)} is no resource: write namespace/name`);
+  throw new CliError("usage", `${printable(text)} is not a valid resource name: use namespace/name`);
 };
 
 /** Parses `name/id`, such as `charge/4711`. The ID may contain slashes. */
@@ -52,7 +52,7 @@ const named = (text: string, effect: string, flags: Pick<EffectFlags, "namespace
   const resource = resourceOf(text, flags);
   const at = effect.indexOf("/");
   if (at < 1 || at === effect.length - 1)
-    throw new CliError("usage", `${effect} is no effect: write its name and id, as charge/4711`);
+    throw new CliError("usage", `${effect} is not a valid effect: use name/id, such as charge/4711`);
   return { resource, name: effect.slice(0, at), id: effect.slice(at + 1) };
 };
 
@@ -91,10 +91,10 @@ export const list = async (text: string | undefined, flags: EffectFlags, deps: C
     const known = [...others].slice(0, 3).map(printable).join(", ");
     return void deps.stdout.write(
       resource !== undefined && known !== "" && !others.has(resource)
-        ? `nothing was ever sent${whose}; there are effects of ${known}\n`
+        ? `no effects recorded${whose}; resources with effects include ${known}\n`
         : flags.all === true
-          ? `no effect was ever intended${whose || " here"}\n`
-          : `nothing is open${whose}: no effect without a known end (--all lists the others)\n`,
+          ? `no effects recorded${whose}\n`
+          : `no unresolved effects${whose} (--all includes resolved effects)\n`,
     );
   }
   const paint = paintFor(deps.stdout, deps.env);
@@ -112,7 +112,7 @@ export const list = async (text: string | undefined, flags: EffectFlags, deps: C
     ]),
   );
   if (items.length === listMost)
-    deps.stdout.write(`only the newest ${listMost} are shown: name a resource\n`);
+    deps.stdout.write(`only the newest ${listMost} are shown: specify a resource\n`);
   const unknown = items.find(({ state }) => state === "unknown");
   if (unknown !== undefined) deps.stdout.write(`\nthen: fenceline effects show ${wordsOf(unknown)}\n`);
 };
@@ -144,7 +144,7 @@ export const show = async (
             `${decision.state}${decision.at === undefined ? "" : ` at ${decision.at.replace(/\.\d+/, "")}`} by ${decision.by}: ${decision.reason}`,
           ],
         ] satisfies [string, string][])),
-    ["Answer", one.answerGone ? "not kept any more" : JSON.stringify(answer)],
+    ["Answer", one.answerGone ? "no longer retained" : JSON.stringify(answer)],
   ];
   deps.stdout.write(columns(facts.map(([title, text]) => [paint("bold", `${title}:`), printable(text)])));
   if (sends.length > 0)
@@ -157,7 +157,7 @@ export const show = async (
             at?.replace(/\.\d+/, "") ?? "-",
             token,
             printable(key),
-            end ?? (state === "sent" ? "on its way" : "unknown"),
+            end ?? (state === "sent" ? "in flight" : "unknown"),
           ]),
         ],
         "  ",
@@ -182,13 +182,13 @@ export const reconcile = async (
   const state = outcomes.find((one) => one === flags.outcome);
   if (state === undefined) {
     const given = flags.outcome === undefined ? "is required" : flags.outcome;
-    throw new CliError("usage", `--outcome ${given}: give ${outcomes.join(", ")}`);
+    throw new CliError("usage", `--outcome ${given}: expected one of ${outcomes.join(", ")}`);
   }
   const { reason } = flags;
   if (reason === undefined || reason.trim() === "" || !/^[^\p{C}]{1,128}$/u.test(reason))
     throw new CliError(
       "usage",
-      "--reason goes on record: give 1 to 128 printable characters, not only spaces",
+      "--reason is required for the audit record: use 1 to 128 printable characters, not only spaces",
     );
   await withEffects(name.resource, flags, deps, async (effects) => {
     await found(effects, name);

@@ -50,28 +50,28 @@ const forwardedSignals = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "
 
 const secondsOf = (flag: string, text: string): number => {
   const seconds = /^\d{1,7}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
-  if (Number.isNaN(seconds)) throw new CliError("usage", `${flag} ${text}: give seconds, as in 30`);
+  if (Number.isNaN(seconds))
+    throw new CliError("usage", `${flag} ${text}: expected a number of seconds, such as 30`);
   return seconds;
 };
 
 const checkedLabel = (label: string): string => {
   if (peopleText.safeParse(label).success) return label;
-  throw new CliError("usage", `--label: give 1 to 128 printable characters`);
+  throw new CliError("usage", `--label: use 1 to 128 printable characters`);
 };
 
 /** Validates and returns the value of `--resource` or `--task`. */
 const checkedName = ({ resource, task, skipSucceeded }: ExecFlags): string => {
   const text = resource ?? task;
-  if (text === undefined)
-    throw new CliError("usage", "--resource or --task is required: write namespace/name");
+  if (text === undefined) throw new CliError("usage", "--resource or --task is required: use namespace/name");
   if (resource !== undefined && task !== undefined)
-    throw new CliError("usage", "--task names a resource by itself: leave out --resource");
+    throw new CliError("usage", "--task already determines the resource: omit --resource");
   if (skipSucceeded === true && task === undefined)
     throw new CliError("usage", "--skip-succeeded requires --task");
   if (resourceText.safeParse(text).success) return text;
   throw new CliError(
     "usage",
-    `${text} is no ${task === undefined ? "resource" : "task"}: write namespace/name, in lower case`,
+    `${text} is not a valid ${task === undefined ? "resource" : "task"} name: use namespace/name, in lower case`,
   );
 };
 
@@ -169,7 +169,9 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
       `granted token ${end.token} (${end.guarantee === "Advisory" ? `Advisory: ${guaranteeMeaning.Advisory}` : end.guarantee})`,
     );
     if (end.openEffects !== undefined && end.openEffects > 0)
-      say(`open effects of owners before: ${end.openEffects}: see fenceline effects list ${resource}`);
+      say(
+        `unresolved effects from previous holders: ${end.openEffects}: see fenceline effects list ${resource}`,
+      );
     return await run(plan, end.token, holding, say, deps, (started) => {
       running = started;
       if (interrupted !== undefined) void started.forward(interrupted);
@@ -252,9 +254,9 @@ const tellRelease = (
 ): void => {
   if (released.kind === "released") return isLost ? undefined : say(`released token ${token}`);
   if (released.kind === "unknown")
-    return say(`token ${token} may not be given back (${released.detail}): it ends with its lease`);
+    return say(`could not confirm the release of token ${token} (${released.detail}): the lease will expire`);
   if (released.kind === "gone" && !isLost)
-    say(`the right was gone before the command ended (${released.reason})`);
+    say(`the lease was lost before the command ended (${released.reason})`);
 };
 
 const withoutGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: string) => void) => {
@@ -263,10 +265,10 @@ const withoutGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: st
       say(`busy: ${end.detail}`);
       return "busy";
     case "lost":
-      say(`lost before it was held (${end.reason})`);
+      say(`lease lost during acquisition (${end.reason})`);
       return "lost";
     case "refused":
-      say(`refused (${end.code}): ${end.detail}`);
+      say(`rejected (${end.code}): ${end.detail}`);
       return "failed";
     case "unreachable":
       say(`${unreachableCause(end.code)}: ${end.detail}`);
@@ -287,7 +289,7 @@ const narrator = (say: (text: string) => void): ((view: HoldView) => void) => {
   return (view) => {
     switch (view.state) {
       case "waiting":
-        if (view.trouble !== undefined) once(`not yet: ${view.trouble}: asking again`);
+        if (view.trouble !== undefined) once(`not acquired yet: ${view.trouble}: retrying`);
         else if (view.waitingFor !== undefined) once(`waiting for ${view.waitingFor}`);
         return;
       case "held":
@@ -296,7 +298,7 @@ const narrator = (say: (text: string) => void): ((view: HoldView) => void) => {
         return;
       case "uncertain":
         if (!doubted)
-          once(`not renewed (${view.trouble}): the right ends in ${Math.round(view.safeForMs / 1000)} s`);
+          once(`not renewed (${view.trouble}): the lease expires in ${Math.round(view.safeForMs / 1000)} s`);
         doubted = true;
         return;
       case "lost":

@@ -19,7 +19,7 @@ const isOutput = (text: string): text is Output => outputs.some((known) => known
 
 export const outputOf = (text: string | undefined): Output | undefined => {
   if (text === undefined || isOutput(text)) return text;
-  throw new CliError("usage", `-o ${text}: give ${outputs.join(", ")}`);
+  throw new CliError("usage", `-o ${text}: expected one of ${outputs.join(", ")}`);
 };
 
 /** Parses `namespace/name`, or a bare name in the given default namespace. */
@@ -31,7 +31,7 @@ export const resourceNamed = (text: string, namespace: string): ResourceName => 
     !namespaceText.safeParse(name.namespace).success ||
     !nameText.safeParse(name.name).success
   )
-    throw new CliError("usage", `${text} is no resource: write namespace/name, in lower case`);
+    throw new CliError("usage", `${text} is not a valid resource name: use namespace/name, in lower case`);
   return name;
 };
 
@@ -47,7 +47,7 @@ export const get = async (text: string | undefined, flags: GetFlags, deps: CliDe
   const now = () => deps.clock.wall();
   try {
     if (text !== undefined && flags.allNamespaces === true)
-      throw new CliError("usage", `-A lists all: leave out ${text}, or -A`);
+      throw new CliError("usage", `-A cannot be combined with a resource name: omit ${text} or -A`);
     const list =
       text === undefined
         ? await readAll(client, listed, now)

@@ -18,27 +18,27 @@ const comment = (text: string): string =>
     .join("\n");
 
 const head = comment(`
-Fenceline: a guard that refuses writes without the token of the current holder.
-Run it as a superuser, or as a role with CREATEROLE that may create in this database and owns the tables:
+Fenceline: installs a guard that rejects writes without the current holder's fencing token.
+Run it as a superuser, or as a role with CREATEROLE that has CREATE on this database and owns the tables:
 psql -v ON_ERROR_STOP=1 -f this-file
-All of it is one transaction. It makes, and fenceline guard remove --all takes away again:
+The script is one transaction. It creates the following (undo with fenceline guard remove --all):
 - six roles that cannot log in, fenceline_owner to fenceline_prober
 - the schema fenceline, with its tables and functions
-- triggers on each guarded table; for fenceline_prober the right to update it, which the probe needs
-- as a superuser, who then owns the schema: three event triggers, which refuse commands that would open a guarded table for a moment
+- triggers on each guarded table; the UPDATE privilege on it for fenceline_prober, which the probe needs
+- if run by a superuser, who then owns the schema: three event triggers that reject DDL that would bypass the guard, even briefly
 Nothing else changes.`);
 
 const roles = comment(`
-Who may do what, once it is installed. Grant each to a login of its own:
-grant fenceline_issuer to <login of the controller>;   -- raises the mark
-grant fenceline_worker to <login of the workers>;      -- calls fenceline.enter before it writes
-The owner of a guarded table can switch the guard off. Give tables to a role that does not log in.`);
+After installation, grant each of these roles to a separate login role:
+grant fenceline_issuer to <controller role>;   -- raises the high-water mark
+grant fenceline_worker to <worker role>;       -- calls fenceline.enter before it writes
+The owner of a guarded table can disable the guard, so tables should be owned by a NOLOGIN role.`);
 
 const workers = (resource: string): string =>
   comment(`
 A worker then writes in a transaction that begins with
 select fenceline.enter('${resource.replaceAll("'", "''")}', <its token>);
-Take a guard away again with: fenceline guard remove`);
+To remove a guard, run: fenceline guard remove`);
 
 export const guardSql = (guard: PlannedGuard | undefined): string => {
   const statements = installation().map((statement) => statement.trim().replace(/;$/, ""));
@@ -52,7 +52,7 @@ export const guardSql = (guard: PlannedGuard | undefined): string => {
     const { resource, tables, mode, advance } = guard;
     parts.push(
       ...tables.flatMap((table, index) => [
-        `-- ${index + 2}. ${tableText(table)} refuses every write without the token of ${resource}`,
+        `-- ${index + 2}. ${tableText(table)} rejects every write without the token of ${resource}`,
         `${guardTable(table, resource).text};`,
       ]),
       `${configure(resource, mode, advance).text};`,

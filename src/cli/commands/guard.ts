@@ -59,19 +59,18 @@ const tablesOf = ({ table = [] }: GuardFlags): TableName[] =>
   table.map((text) => {
     const [, schema = "public", name] = tablePattern.exec(text) ?? [];
     if (name === undefined)
-      throw new CliError("usage", `--table ${text}: write table or schema.table, as SQL does`);
+      throw new CliError("usage", `--table ${text}: expected table or schema.table in SQL syntax`);
     const read = { schema: identifier(schema), name: identifier(name) };
     // PostgreSQL would truncate the name, and a different table could be guarded.
     if (Object.values(read).some((one) => Buffer.byteLength(one) > 63))
-      throw new CliError("usage", `--table ${text}: PostgreSQL has no names of more than 63 bytes`);
+      throw new CliError("usage", `--table ${text}: PostgreSQL identifiers are limited to 63 bytes`);
     return read;
   });
 
 const resourceOf = ({ resource }: GuardFlags): string => {
-  if (resource === undefined)
-    throw new CliError("usage", "--resource is required: the resource, as namespace/name");
+  if (resource === undefined) throw new CliError("usage", "--resource is required: use namespace/name");
   if (!/^[^/\s]+\/[^/\s]+$/.test(resource) || resource.length > 317)
-    throw new CliError("usage", `--resource ${resource}: write namespace/name, at most 317 characters`);
+    throw new CliError("usage", `--resource ${resource}: use namespace/name, at most 317 characters`);
   return resource;
 };
 
@@ -79,7 +78,7 @@ const resourceOf = ({ resource }: GuardFlags): string => {
 const warnOfName = (resource: string, { stderr }: CliDeps): void => {
   if (!parse(resourceText, resource).ok)
     stderr.write(
-      `fenceline: no FencedResource can be called ${printable(resource)}: Kubernetes has no such name, so its controller grants no token for it\n`,
+      `fenceline: ${printable(resource)} is not a valid FencedResource name, so the controller cannot grant tokens for it\n`,
     );
 };
 
@@ -120,15 +119,15 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
       `${database.where}: the schema fenceline is ${applied.length === 0 ? "up to date" : `at version ${applied.at(-1)}`}`,
     );
     if (resource === undefined) {
-      await repairAll(database, (known) => say(deps, `${known}: its guard is in order`));
+      await repairAll(database, (known) => say(deps, `${known}: the guard is up to date`));
       return;
     }
     await guardTables(database, resource, wanted, (table) =>
-      say(deps, `${tableText(table)} refuses every write without the token of ${resource}`),
+      say(deps, `${tableText(table)} rejects every write without the token of ${resource}`),
     );
     say(
       deps,
-      `${resource}: mode ${wanted.mode}, ${wanted.advance}; now: fenceline guard verify --resource ${resource}`,
+      `${resource}: mode ${wanted.mode}, ${wanted.advance}; next, run fenceline guard verify --resource ${resource}`,
     );
   });
 };
@@ -170,7 +169,7 @@ const reportOf = (resource: string, { probed, bypasses, mode, advance }: Examina
   const unproven = probed
     .filter(({ proven }) => !proven)
     .map((one) => ({
-      door: `${one.relation} accepts what it must refuse, or refuses what it must accept (no token ${one.missing}, old token ${one.stale}, right token ${one.current})`,
+      door: `${one.relation} accepts invalid writes or rejects valid ones (no token ${one.missing}, stale token ${one.stale}, current token ${one.current})`,
       state: "open" as const,
       closeWith: repairOf(one, resource, bypasses),
     }));
@@ -199,11 +198,11 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
   const own = open.filter(byInstall);
   if (own.length > 0)
     stdout.write(
-      `\nOpen. In a shell this repairs it, as it is printed:\n\n${own.map(({ door }) => `# ${printable(door)}\n`).join("")}${installCommand(flags)}\n`,
+      `\nThe guard is damaged. To repair it, run in a shell:\n\n${own.map(({ door }) => `# ${printable(door)}\n`).join("")}${installCommand(flags)}\n`,
     );
   if (open.length > own.length)
     stdout.write(
-      `\nOpen. In psql this closes it, as it is printed:\n\n${wayBack(open.filter((one) => !byInstall(one)))}`,
+      `\nThe guard can be bypassed. To fix this, run in psql:\n\n${wayBack(open.filter((one) => !byInstall(one)))}`,
     );
   const warnings = doors.filter(({ state }) => state === "warning");
   if (warnings.length > 0)
@@ -215,8 +214,8 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
     );
   stdout.write(
     isFenced(report)
-      ? `\n${resource} is fenced: each table was seen to refuse (tried in a transaction that was rolled back)\n`
-      : `\n${resource} is not fenced: a write without the right token can get through\n`,
+      ? `\n${resource} is fenced: every table rejected invalid writes (tested in a transaction that was rolled back)\n`
+      : `\n${resource} is not fenced: a write without a valid token can succeed\n`,
   );
 };
 
@@ -225,9 +224,12 @@ export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> 
   const named = flags.resource === undefined ? undefined : resourceOf(flags);
   const tables = tablesOf(flags);
   if (flags.output !== undefined && flags.output !== "json")
-    throw new CliError("usage", `-o ${flags.output}: verify prints a table, or json`);
+    throw new CliError("usage", `-o ${flags.output}: expected json, or omit -o for a table`);
   if (named === undefined && tables.length > 0)
-    throw new CliError("usage", "--resource is required with --table: whose token is wanted there");
+    throw new CliError(
+      "usage",
+      "--resource is required with --table: specify the resource that guards the table",
+    );
   const reports = await withDatabase(flags, deps, async (database) => {
     const known = await database.run(guardedResources).catch((error: unknown) => {
       if (error instanceof DatabaseError && error.sqlstate === undefinedTable) return [];
@@ -270,22 +272,22 @@ export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> =>
   if ((flags.all === true) === tables.length > 0)
     throw new CliError(
       "usage",
-      "--table or --all is required: the guard of a table, or the whole schema, after which old tokens are believed again",
+      "--table or --all is required: use either --table to unguard a table, or --all to drop the schema, after which stale tokens are accepted again",
     );
   await withDatabase(flags, deps, async (database) => {
     if (flags.all === true) {
       say(
         deps,
         (await removeSchema(database))
-          ? `${database.where}: the schema fenceline is gone; nothing is guarded`
-          : `${database.where}: your tables are not guarded any more; the schema fenceline stays, with its marks: only a superuser can remove what a superuser installed`,
+          ? `${database.where}: the schema fenceline was removed; nothing is guarded`
+          : `${database.where}: your tables are no longer guarded; the schema fenceline and its high-water marks remain: only a superuser can remove a schema that a superuser installed`,
       );
       return;
     }
     await mustExist(database, tables);
     for (const table of tables) {
       await database.run(unguardTable(table), { lockMs: 10_000 });
-      say(deps, `${tableText(table)} is not guarded any more; the mark stays`);
+      say(deps, `${tableText(table)} is no longer guarded; the high-water mark is kept`);
     }
   });
 };

@@ -23,14 +23,14 @@ test("shows why each lease ended and marks the current holder", () => {
     entry("a", null, { ended: "Released", until: "2026-12-01T00:00:00Z" }),
   ];
   expect(historyTable(entries, { holder: "e", expired: false }).slice(1)).toEqual([
-    ["e", "5", "-", "-", "0", "holds it now"],
-    ["d", "4", "-", "-", "3", "taken away by carol: the node is gone"],
-    ["worker [2J", "3", "-", "-", "0", "did not renew in time"],
-    ["b", "2", "-", "-", "0", "not seen"],
-    ["a", "-", "-", "2026-12-01T00:00:00Z", "0", "gave it back"],
+    ["e", "5", "-", "-", "0", "current holder"],
+    ["d", "4", "-", "-", "3", "force-released by carol: the node is gone"],
+    ["worker [2J", "3", "-", "-", "0", "lease expired"],
+    ["b", "2", "-", "-", "0", "not recorded"],
+    ["a", "-", "-", "2026-12-01T00:00:00Z", "0", "released"],
   ]);
   expect(historyTable(entries, { holder: "e", expired: true })[1]?.at(-1)).toBe(
-    "did not renew in time; nobody has followed yet",
+    "lease expired; no new holder yet",
   );
 });
 

@@ -15,9 +15,9 @@ export interface HistoryFlags extends ClusterFlags, DatabaseFlags {
 }
 
 const ends: Record<string, string> = {
-  Released: "gave it back",
-  Expired: "did not renew in time",
-  Forced: "taken away",
+  Released: "released",
+  Expired: "lease expired",
+  Forced: "force-released",
   Deleted: "its Lease was deleted",
 };
 
@@ -26,8 +26,8 @@ const endText = (
   now: Pick<StateAnswer, "holder" | "expired">,
 ): string => {
   if (ended !== null) return `${ends[ended] ?? ended}${by === null ? "" : ` by ${by}`}`;
-  if (holder !== now.holder) return "not seen";
-  return now.expired ? "did not renew in time; nobody has followed yet" : "holds it now";
+  if (holder !== now.holder) return "not recorded";
+  return now.expired ? "lease expired; no new holder yet" : "current holder";
 };
 
 /** Number of ownership transfers kept in a resource's status. */
@@ -83,11 +83,11 @@ export const history = async (text: string, flags: HistoryFlags, deps: CliDeps):
     );
     if (output === "json" || output === "yaml")
       return void deps.stdout.write(record({ resource: keyOf(name), items }, output));
-    if (items.length === 0) return void deps.stdout.write(`${keyOf(name)}: no holder is on record\n`);
+    if (items.length === 0) return void deps.stdout.write(`${keyOf(name)}: no holders recorded\n`);
     deps.stdout.write(columns(historyTable(items, state), "", deps.stdout.columns));
     if (older.length === 0 && items.length >= kept)
       deps.stderr.write(
-        `fenceline: the last ${items.length}; an installation with a database keeps more: --database-url-file, or ${urlVariable}\n`,
+        `fenceline: showing the last ${items.length} holders; if the installation has a database, read older ones with --database-url-file or ${urlVariable}\n`,
       );
   } finally {
     await close();

@@ -24,8 +24,8 @@ export const release = async (text: string, flags: ReleaseFlags, deps: CliDeps):
     const { released, holderName, token } = valueOf(reply, resource, `fenceline get ${resource}`);
     deps.stdout.write(
       released
-        ? `${resource}: taken away from ${printable(holderName ?? "its holder")}${token === undefined ? "" : ` (token ${token})`}\n`
-        : `${resource}: nobody held it\n`,
+        ? `${resource}: force-released from ${printable(holderName ?? "its holder")}${token === undefined ? "" : ` (token ${token})`}\n`
+        : `${resource}: not held; nothing to release\n`,
     );
   } finally {
     await access.close();

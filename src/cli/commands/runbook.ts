@@ -37,12 +37,12 @@ export const runbook = (word: string | undefined, width: number | undefined): st
     ([name, { checks }]) => name === word || checks.some((code) => code === check?.[0]),
   );
   if (check === undefined && alerts.length === 0)
-    throw new CliError("usage", `there is no page ${word}: fenceline runbook lists all that there are`);
+    throw new CliError("usage", `runbook page ${word} not found: run fenceline runbook to list the pages`);
   return [
     ...(check === undefined
       ? []
       : [
-          `${check[0]} is well when ${check[1].title}.\nfenceline doctor looks at it, and prints what to do where it is not so.\n`,
+          `${check[0]} passes when ${check[1].title}.\nfenceline doctor runs this check and suggests a fix if it fails.\n`,
         ]),
     ...alerts.map(([name]) => pageOf(name)),
   ].join("\n");

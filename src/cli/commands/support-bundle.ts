@@ -35,8 +35,8 @@ const logBytes = 2_000_000;
 const leftOut = [
   "Secrets; environment and arguments of containers",
   "labels and annotations that are not Fenceline's",
-  "templates of the Jobs of FencedTasks, and what their checkpoints say",
-  "whatever looks like a password, a token or a key: [redacted]",
+  "Job templates and checkpoint values of FencedTasks",
+  "values that resemble a password, bearer token or key: [redacted]",
   `log lines before the last ${logLines} of a container`,
 ];
 
@@ -224,7 +224,7 @@ const collect = async (
     ),
     leases: await attempt("Leases", leases),
     events: await attempt("events", events),
-    pods: await attempt("pods of Fenceline", programs),
+    pods: await attempt("Fenceline pods", programs),
   };
   return { notRead, ...sections };
 };
@@ -244,7 +244,7 @@ export const supportBundle = async (flags: ClusterFlags, deps: CliDeps): Promise
     stdout.write(
       `# For a bug report on Fenceline. Read it before you send it, and delete what others should not see.\n${text}`,
     );
-    for (const line of found.notRead) stderr.write(`fenceline: not in it: ${printable(line)}\n`);
+    for (const line of found.notRead) stderr.write(`fenceline: not collected: ${printable(line)}\n`);
   } finally {
     await close();
   }

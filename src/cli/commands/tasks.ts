@@ -30,11 +30,11 @@ export interface DecisionFlags extends CoordinatorFlags {
 
 const meaning: Record<TaskState, string> = {
   Pending: "the next attempt does not hold the resource yet",
-  Leased: "an attempt holds the resource, its work has not started yet",
-  Running: "an attempt works",
+  Leased: "an attempt holds the resource, but its work has not started yet",
+  Running: "an attempt is running",
   Succeeded: "the work is done",
-  Failed: "no further attempt is made",
-  NeedsReconciliation: "nobody knows what became of some of the work: somebody must look",
+  Failed: "no more attempts will start",
+  NeedsReconciliation: "the outcome of some work is unknown: an operator must resolve it",
 };
 
 /** Shown for a task that has no status yet. */
@@ -196,7 +196,7 @@ export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promi
     if (found.outcome === "absent")
       throw new CliError(
         "failed",
-        `there is no FencedTask ${keyOf(ref)}: tasks list -A lists all that there are`,
+        `there is no FencedTask ${keyOf(ref)}: list tasks with fenceline tasks list -A`,
       );
     const task = recordOf(found.object);
     if (output === "json" || output === "yaml") return void deps.stdout.write(record(task, output));
@@ -258,7 +258,7 @@ const decide = async (
     const reply = await access.tasks.decide(task, decision, answerMs);
     const { state, checkpoint } = valueOf(reply, task, `fenceline tasks show ${task}`);
     const from = checkpoint === undefined ? "from the start" : `from checkpoint ${checkpoint.sequence}`;
-    deps.stdout.write(`${task} is ${printable(state)}${state === "Pending" ? `: it goes on ${from}` : ""}\n`);
+    deps.stdout.write(`${task} is ${printable(state)}${state === "Pending" ? `: it resumes ${from}` : ""}\n`);
   } finally {
     await access.close();
   }
@@ -274,7 +274,7 @@ export const reconcile = (text: string, flags: DecisionFlags, deps: CliDeps): Pr
   const outcome = (["Succeeded", "Failed"] as const).find((one) => one === flags.outcome);
   if (outcome === undefined) {
     const given = flags.outcome === undefined ? "is required" : flags.outcome;
-    throw new CliError("usage", `--outcome ${given}: give Succeeded or Failed`);
+    throw new CliError("usage", `--outcome ${given}: expected Succeeded or Failed`);
   }
   return decide(text, flags, deps, (reason) => ({ action: "reconcile", reason, outcome }));
 };

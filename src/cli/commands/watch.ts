@@ -79,7 +79,8 @@ const makePrinter = (
 export const watch = async (text: string | undefined, flags: GetFlags, deps: CliDeps): Promise<number> => {
   const { clock, random, process, stderr } = deps;
   const output = outputOf(flags.output);
-  if (output === "yaml") throw new CliError("usage", "watch prints a table, or a line of JSON each: -o json");
+  if (output === "yaml")
+    throw new CliError("usage", "watch does not support -o yaml: use -o json for one JSON object per line");
   const connection = connect(flags, deps);
   const { client, transport } = connection;
   const one = text === undefined ? undefined : resourceNamed(text, connection.namespace);
@@ -102,7 +103,7 @@ export const watch = async (text: string | undefined, flags: GetFlags, deps: Cli
       random,
       log: silentLogger,
       onInterrupted: (reason: string) =>
-        void stderr.write(`fenceline: the watch broke off, trying again: ${printable(reason)}\n`),
+        void stderr.write(`fenceline: watch interrupted, retrying: ${printable(reason)}\n`),
     };
     // Print nothing until both caches have synced: partial state would look like a change.
     let level = false;

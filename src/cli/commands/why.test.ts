@@ -51,9 +51,9 @@ const free = { holderIdentity: "" };
 const slow = { lease: { durationSeconds: 15, lockDelaySeconds: 30 } };
 const fenced = { ...ready, guarantee: "Fenced" };
 
-const held = "alice has shop/orders under token 42, since 2026-12-01T00:00:10Z (50s ago).";
+const held = "alice holds shop/orders with token 42, since 2026-12-01T00:00:10Z (50s ago).";
 const ranOut = (ago: string) =>
-  `alice had shop/orders under token 42, since 2026-12-01T00:00:10Z (${ago} ago); its lease ran out`;
+  `alice held shop/orders with token 42, since 2026-12-01T00:00:10Z (${ago} ago); its lease expired`;
 
 it.each<[string, ReturnType<typeof resource>, ReturnType<typeof lease> | undefined, string, string]>([
   [
@@ -61,10 +61,10 @@ it.each<[string, ReturnType<typeof resource>, ReturnType<typeof lease> | undefin
     resource({ ...ready, waiters: 2 }),
     lease(),
     "00:01:00",
-    `${held} 2 wait for it. The next one is granted it when the holder gives it back; if the holder stops renewing, in 10s.`,
+    `${held} 2 clients are waiting. It can be granted again when the holder releases it or, if the holder stops renewing, in 10s.`,
   ],
   [
-    "held, while two replicas name who waits",
+    "held, with waiters on two replicas",
     resource({
       ...ready,
       waiters: 9,
@@ -72,91 +72,91 @@ it.each<[string, ReturnType<typeof resource>, ReturnType<typeof lease> | undefin
     }),
     lease(),
     "00:01:00",
-    `${held} bob, carol, dave, and 6 more wait for it. The next one is granted it when the holder gives it back; if the holder stops renewing, in 10s.`,
+    `${held} bob, carol, dave, and 6 more are waiting. It can be granted again when the holder releases it or, if the holder stops renewing, in 10s.`,
   ],
   [
-    "held, while one waits",
+    "held, with one waiter",
     resource({ ...ready, waiters: 1, waitersByReplica: { a: { count: 1, names: ["bob"] } } }),
     lease(),
     "00:01:00",
-    `${held} bob waits for it. The next one is granted it when the holder gives it back; if the holder stops renewing, in 10s.`,
+    `${held} bob is waiting. It can be granted again when the holder releases it or, if the holder stops renewing, in 10s.`,
   ],
   [
     "held, with a delay after an unclean loss",
     resource({ ...ready, waiters: 1 }, slow),
     lease(),
     "00:01:00",
-    `${held} One waits for it. The next one is granted it when the holder gives it back; if the holder stops renewing, in 40s.`,
+    `${held} One client is waiting. It can be granted again when the holder releases it or, if the holder stops renewing, in 40s.`,
   ],
   [
-    "held, and nobody new may have it",
+    "held, with new grants blocked",
     resource({ conditions: [condition("False", "Suspended", "[FL010] set spec.suspend to false")] }),
     lease(),
     "00:01:00",
-    `${held} Nobody new is granted it: set spec.suspend to false (Ready/Suspended, FL010).`,
+    `${held} New grants are blocked: set spec.suspend to false (Ready/Suspended, FL010).`,
   ],
   [
     "suspended a moment ago",
     resource(ready, { suspend: true }),
     lease({}, free),
     "00:01:00",
-    "Nobody has shop/orders; the last token was 42. Nobody new is granted it: it is suspended: set spec.suspend to false.",
+    "shop/orders is not held; the last token was 42. New grants are blocked: it is suspended: set spec.suspend to false.",
   ],
   [
-    "run out",
+    "expired",
     resource(),
     lease(),
     "00:01:20",
-    `${ranOut("70s")} 10s ago, and nobody has taken it yet. Nobody waits for it. Whoever asks next is granted it at once.`,
+    `${ranOut("70s")} 10s ago, and there is no new holder yet. No clients are waiting. It can be granted immediately.`,
   ],
   [
-    "run out, with a delay",
+    "expired, with a delay",
     resource(ready, slow),
     lease(),
     "00:01:20",
-    `${ranOut("70s")} 10s ago, and nobody has taken it yet. Nobody waits for it. The next one is granted it in 20s: work of the last holder may still run.`,
+    `${ranOut("70s")} 10s ago, and there is no new holder yet. No clients are waiting. It can be granted again in 20s: the previous holder may still be running.`,
   ],
   [
-    "run out, with a delay that a boundary makes needless",
+    "expired, with a delay that a Fenced boundary removes",
     resource(fenced, slow),
     lease(),
     "00:01:20",
-    `${ranOut("70s")} 10s ago, and nobody has taken it yet. Nobody waits for it. Whoever asks next is granted it at once.`,
+    `${ranOut("70s")} 10s ago, and there is no new holder yet. No clients are waiting. It can be granted immediately.`,
   ],
   [
     "free",
     resource(),
     lease({}, free),
     "00:01:00",
-    "Nobody has shop/orders; the last token was 42. Nobody waits for it. Whoever asks next is granted it at once.",
+    "shop/orders is not held; the last token was 42. No clients are waiting. It can be granted immediately.",
   ],
   [
     "never granted",
     resource(),
     undefined,
     "00:01:00",
-    "Nobody has shop/orders, and nobody ever had. Nobody waits for it. Whoever asks next is granted it at once.",
+    "shop/orders has never been held. No clients are waiting. It can be granted immediately.",
   ],
   [
-    "taken away",
+    "force-released",
     resource(),
     lease({ [leaseAnnotations.loss]: "unclean" }, free),
     "00:01:00",
-    "Nobody has shop/orders; the last token was 42. Nobody waits for it. The next one is granted it in 10s: work of the last holder may still run.",
+    "shop/orders is not held; the last token was 42. No clients are waiting. It can be granted again in 10s: the previous holder may still be running.",
   ],
   [
-    "deleted under its holder, and made anew",
+    "Lease deleted while held, then recreated",
     resource({ ...ready, tokens: { granted: "42" } }),
     lease({ [leaseAnnotations.creditUid]: "before" }, { holderIdentity: "", renewTime: undefined }),
     "00:01:00",
-    "Nobody has shop/orders; the last token was 42. Nobody waits for it. The next one is granted it in 10s: work of the last holder may still run.",
+    "shop/orders is not held; the last token was 42. No clients are waiting. It can be granted again in 10s: the previous holder may still be running.",
   ],
   [
-    "not seen by a controller",
+    "not yet reconciled",
     resource({}),
     undefined,
     "00:01:00",
-    "Nobody has shop/orders, and nobody ever had. Nobody new is granted it: the controller has not looked at it yet; if that lasts, run fenceline doctor.",
+    "shop/orders has never been held. New grants are blocked: the controller has not reconciled the resource yet; if this persists, run fenceline doctor.",
   ],
 ])("%s", (_, declared, record, time, text) => {
   const now = timeOf(`2026-12-01T${time}.000000Z`);

@@ -31,35 +31,35 @@ const whoHas = ({ state }: ResourceView, now: WallTime): string => {
   const end = timeOf(state.leaseExpiry);
   if (holder === null)
     return highestToken === "0"
-      ? `Nobody has ${resource}, and nobody ever had.`
-      : `Nobody has ${resource}; the last token was ${highestToken}.`;
+      ? `${resource} has never been held.`
+      : `${resource} is not held; the last token was ${highestToken}.`;
   const from =
     since === undefined
       ? ""
       : `, since ${moment(state.acquired ?? "")} (${span(secondsBetween(since, now))} ago)`;
   const name = holderLabel ?? holderPod ?? holder;
-  if (!expired) return `${name} has ${resource} under token ${highestToken}${from}.`;
+  if (!expired) return `${name} holds ${resource} with token ${highestToken}${from}.`;
   const ran = end === undefined || end > now ? "" : ` ${span(secondsBetween(end, now))} ago`;
-  return `${name} had ${resource} under token ${highestToken}${from}; its lease ran out${ran}, and nobody has taken it yet.`;
+  return `${name} held ${resource} with token ${highestToken}${from}; its lease expired${ran}, and there is no new holder yet.`;
 };
 
 /** Describes the waiters. Each replica reports only its first few names. Rejected clients that retry are not counted. */
 const whoWaits = (one: ResourceView): string | undefined => {
   const { resource, state } = one;
   const { waiters } = state;
-  if (waiters === 0) return obstacle(one) === undefined ? "Nobody waits for it." : undefined;
+  if (waiters === 0) return obstacle(one) === undefined ? "No clients are waiting." : undefined;
   const names = Object.values(resource.status?.waitersByReplica ?? {}).flatMap((each) => each.names ?? []);
-  if (names.length === 0) return waiters === 1 ? "One waits for it." : `${waiters} wait for it.`;
+  if (names.length === 0) return waiters === 1 ? "One client is waiting." : `${waiters} clients are waiting.`;
   const others = waiters - names.length;
   const all = others > 0 ? [...names, `${others} more`] : names;
-  return `${new Intl.ListFormat("en").format(all)} ${all.length === 1 ? "waits" : "wait"} for it.`;
+  return `${new Intl.ListFormat("en").format(all)} ${all.length === 1 ? "is" : "are"} waiting.`;
 };
 
 /** Why new grants are blocked and how to fix it, or undefined if they are not. */
 const obstacle = ({ resource, state }: ResourceView): string | undefined => {
   const ready = resource.status?.conditions?.find(({ type }) => type === "Ready");
   if (ready === undefined)
-    return "the controller has not looked at it yet; if that lasts, run fenceline doctor";
+    return "the controller has not reconciled the resource yet; if this persists, run fenceline doctor";
   const { code, message } = splitCode(ready.message);
   if (ready.status !== "True") return `${message} (${[state.condition, code].filter(Boolean).join(", ")})`;
   return state.suspended ? "it is suspended: set spec.suspend to false" : undefined;
@@ -88,14 +88,14 @@ const secondsLeft = ({ resource, lease, state }: ResourceView, now: WallTime): n
 const whatNext = (one: ResourceView, now: WallTime): string => {
   const { state } = one;
   const wrong = obstacle(one);
-  if (wrong !== undefined) return `Nobody new is granted it: ${wrong}.`;
+  if (wrong !== undefined) return `New grants are blocked: ${wrong}.`;
   const seconds = secondsLeft(one, now);
-  const soon = seconds === 0 ? "at once" : `in ${span(seconds)}`;
+  const soon = seconds === 0 ? "immediately" : `in ${span(seconds)}`;
   if (state.holder !== null && !state.expired)
-    return `The next one is granted it when the holder gives it back; if the holder stops renewing, ${soon}.`;
+    return `It can be granted again when the holder releases it or, if the holder stops renewing, ${soon}.`;
   return seconds === 0
-    ? "Whoever asks next is granted it at once."
-    : `The next one is granted it ${soon}: work of the last holder may still run.`;
+    ? "It can be granted immediately."
+    : `It can be granted again ${soon}: the previous holder may still be running.`;
 };
 
 /** Builds the explanation from the same objects that `get` reads. */

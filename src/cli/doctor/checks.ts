@@ -185,7 +185,7 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
 
   async FL015(cluster, scope) {
     for (const code of ["FL007", "FL008"] as const)
-      if ((await looks[code](cluster, scope)).length > 0) throw new CannotLook(`${code} comes first`);
+      if ((await looks[code](cluster, scope)).length > 0) throw new CannotLook(`${code} must pass first`);
     const installation = await cluster.installation();
     const [own, account] = scope.worker?.split("/") ?? [];
     const resources = (await cluster.resources()).map(({ metadata }) => metadata);
@@ -197,7 +197,7 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
     for (const namespace of places)
       try {
         if (!(await cluster.may(undefined, { verb: "create", group: "", resource: "pods", namespace })))
-          throw new CannotLook(`you may not create pods in ${namespace}`);
+          throw new CannotLook(`you lack permission to create pods in ${namespace}`);
         const refusal = await cluster.refusalOfPod(namespace, names.get(namespace) ?? "any", account);
         const found = judgeTrialPod(namespace, refusal, installation);
         // The fault is in the installation, so other namespaces would report the same.

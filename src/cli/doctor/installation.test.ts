@@ -61,7 +61,7 @@ it("reports an outdated CRD that would prune a field", () => {
   };
   delete versions[0]?.schema.openAPIV3Schema.properties["spec"]?.properties["suspend"];
   expect(messages(judgeDefinitions(older))).toEqual([
-    "error: fencedresources.fenceline.dev is older, and drops spec.suspend",
+    "error: fencedresources.fenceline.dev is outdated and prunes spec.suspend",
   ]);
 });
 
@@ -85,8 +85,8 @@ it("accepts policies and bindings only if they match the manifests, ignoring ser
     if (name.startsWith("leases.") || name.startsWith("warn-jobs.")) binding["validationActions"] = ["Audit"];
   });
   expect(messages(judgePolicies(lax, installation))).toEqual([
-    "error: the policy leases.fenceline.dev is not in force as it should: its binding was changed",
-    "warning: the policy warn-jobs.fenceline.dev is not in force as it should: its binding was changed",
+    "error: the policy leases.fenceline.dev is not fully enforced: its binding was changed",
+    "warning: the policy warn-jobs.fenceline.dev is not fully enforced: its binding was changed",
   ]);
   const nowhere = found((name, _, binding) => {
     const namespaceSelector = { matchLabels: { team: "nobody" } };
@@ -94,13 +94,13 @@ it("accepts policies and bindings only if they match the manifests, ignoring ser
     if (name.startsWith("leases.")) binding["matchResources"] = { namespaceSelector };
   });
   expect(messages(judgePolicies(nowhere, installation))).toEqual([
-    "error: the policy leases.fenceline.dev is not in force as it should: its binding was changed",
+    "error: the policy leases.fenceline.dev is not fully enforced: its binding was changed",
   ]);
   const other = found((name, policy) => {
     if (name.startsWith("tasks.")) policy["validations"] = [];
   });
   expect(messages(judgePolicies(other, installation))).toEqual([
-    "warning: the policy tasks.fenceline.dev is not the one of this version",
+    "warning: the policy tasks.fenceline.dev does not match this version",
   ]);
   // Policies generated for another ServiceAccount would deny the controller itself.
   expect(judgePolicies(found(), { ...installation, namespace: "elsewhere" })).not.toEqual([]);
@@ -146,8 +146,8 @@ it.each([
   [[], ["IPv6"], []],
   [["IPv4"], [], [/no replica is ready.* > kubectl describe pods/]],
   [undefined, [], [/there is no Service fenceline.* > helm upgrade f$/]],
-  [["IPv4", "IPv6"], ["IPv6"], [/address of IPv4, and no replica.*SingleStack","ipFamilies":\["IPv6"\]/]],
-  [["IPv4"], ["IPv6"], [/address of IPv4, and no replica.* > helm upgrade f$/]],
+  [["IPv4", "IPv6"], ["IPv6"], [/an IPv4 address, but no replica.*SingleStack","ipFamilies":\["IPv6"\]/]],
+  [["IPv4"], ["IPv6"], [/an IPv4 address, but no replica.* > helm upgrade f$/]],
 ])("compares Service IP families %j with replica IP families %j", (families, ready, said) => {
   expect(
     judgeReplicas({ families, ready }, installation).map(({ message, hint }) => `${message} > ${hint}`),
@@ -219,18 +219,20 @@ it("requires an unmodified webhook with a valid certificate that the API server 
     const changed = { ...sound, ...change } as typeof sound;
     const found = judgeWebhook(changed, { chain: serving.cert, authorities: "" }, now, installation);
     expect(messages(found)).toEqual([
-      "error: the webhook inject.fenceline.dev was changed: pods with its label may start without a token",
+      "error: the webhook inject.fenceline.dev was changed: pods labeled for injection may start without a token",
     ]);
   }
-  expect(judge(undefined, serving.cert)).toEqual([expect.stringMatching(/is not there.* > helm upgrade f$/)]);
+  expect(judge(undefined, serving.cert)).toEqual([
+    expect.stringMatching(/is not installed.* > helm upgrade f$/),
+  ]);
   expect(judge(authority.cert, "")).toEqual([
     expect.stringMatching(/there is no certificate.* > kubectl rollout/),
   ]);
   expect(judge(authority.cert, ending.cert)).toEqual([
-    expect.stringMatching(/ends in 5d, and was not renewed > kubectl logs/),
+    expect.stringMatching(/expires in 5d and was not renewed > kubectl logs/),
   ]);
   expect(judge(authority.cert, ended.cert)).toEqual([
-    expect.stringMatching(/ended 24h ago > kubectl rollout/),
+    expect.stringMatching(/expired 24h ago > kubectl rollout/),
   ]);
   expect(judge("", serving.cert)).toEqual([expect.stringMatching(/does not trust.* > kubectl patch/)]);
   expect(judge(other.cert, serving.cert, other.cert)).toEqual([
@@ -242,7 +244,7 @@ it.each([
   ["0.2.1", "0.2.0", []],
   ["0.2.0", "latest", []],
   ["0.2.0", undefined, []],
-  ["0.3.0", "0.2.9", ["warning: this command has version 0.3.0, and the installation 0.2.9"]],
+  ["0.3.0", "0.2.9", ["warning: the CLI has version 0.3.0, but the installation has 0.2.9"]],
 ])("compares CLI version %s with installed version %s", (own, version, said) => {
   expect(messages(judgeInstalledVersion(own, { ...installation, version }))).toEqual(
     said.map((text) => expect.stringContaining(text)),

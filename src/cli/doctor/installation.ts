@@ -22,8 +22,8 @@ export const judgeVersion = (version: string): CheckFinding[] => {
     ? []
     : [
         error(
-          `the API server has version ${version}, and Fenceline needs 1.${oldestMinor}`,
-          "upgrade the cluster, or name another one by --context",
+          `the API server has version ${version}, but Fenceline requires at least 1.${oldestMinor}`,
+          "upgrade the cluster, or select another with --context",
         ),
       ];
 };
@@ -35,7 +35,7 @@ export const judgeInstalledVersion = (own: string, { version }: Installation): C
     ? []
     : [
         warning(
-          `this command has version ${own}, and the installation ${version}: the other checks compare it with ${own}`,
+          `the CLI has version ${own}, but the installation has ${version}: the other checks compare it with ${own}`,
           "upgrade the older one: docs/operations/upgrade.md",
         ),
       ];
@@ -49,8 +49,8 @@ export const judgeInstaller = (missing: readonly Permission[]): CheckFinding[] =
     ? []
     : [
         error(
-          `you may not ${missing.map(rightText).join(", ")}`,
-          "ask an administrator of the cluster to install it, or name another user by --context",
+          `you lack permission to ${missing.map(rightText).join(", ")}`,
+          "ask a cluster administrator to install Fenceline, or select another user with --context",
         ),
       ];
 
@@ -82,13 +82,18 @@ const applyDefinitions = "fenceline crds | kubectl apply --server-side --force-c
 export const judgeDefinitions = (found: ReadonlyMap<string, JsonSchema>): CheckFinding[] =>
   definitions.map(customResourceDefinition).flatMap(({ metadata, spec }) => {
     const there = found.get(metadata.name);
-    if (there === undefined) return [error(`${metadata.name} is not there`, applyDefinitions)];
+    if (there === undefined) return [error(`${metadata.name} is not installed`, applyDefinitions)];
     const missing = spec.versions.flatMap(({ name, schema }) =>
       missingFields(schemaOf(there, name), schema.openAPIV3Schema, ""),
     );
     return missing.length === 0
       ? []
-      : [error(`${metadata.name} is older, and drops ${missing.slice(0, 3).join(", ")}`, applyDefinitions)];
+      : [
+          error(
+            `${metadata.name} is outdated and prunes ${missing.slice(0, 3).join(", ")}`,
+            applyDefinitions,
+          ),
+        ];
   });
 
 /** Whether `found` contains all of `wanted`. Extra fields are allowed because the API server adds defaults. */
@@ -126,14 +131,15 @@ export const judgePolicies = (
     const say = validationActions.includes("Deny") ? error : warning;
     const there = found.get(name);
     const bound = bindings.get(name);
-    if (there === undefined) return [say(`the policy ${name} is not there`, restore)];
-    if (bound === undefined) return [say(`the policy ${name} is not in force: its binding is gone`, restore)];
+    if (there === undefined) return [say(`the policy ${name} is not installed`, restore)];
+    if (bound === undefined)
+      return [say(`the policy ${name} is not enforced: its binding is missing`, restore)];
     if (!covers(bound, binding["spec"]) || isNarrowed(bound))
-      return [say(`the policy ${name} is not in force as it should: its binding was changed`, restore)];
+      return [say(`the policy ${name} is not fully enforced: its binding was changed`, restore)];
     // The pod policy contains the agent's image repository, so it can be compared only if that is known.
     const comparable = agentRepository !== undefined || !name.startsWith("pods.");
     return comparable && !covers(there, policy["spec"])
-      ? [warning(`the policy ${name} is not the one of this version`, restore)]
+      ? [warning(`the policy ${name} does not match this version`, restore)]
       : [];
   });
 
@@ -153,10 +159,10 @@ export const judgeRights = (
       ]),
   ...unserved.map((each) =>
     error(
-      `there are FencedResources in ${each}, which this installation does not serve`,
+      `there are FencedResources in ${each}, which this installation does not watch`,
       restore.startsWith("helm ")
         ? `${restore} --set 'watchNamespaces={${[...served, each].join(",")}}'`
-        : `add ${each} to watchNamespaces of the chart`,
+        : `add ${each} to the chart's watchNamespaces value`,
     ),
   ),
 ];
@@ -178,7 +184,7 @@ export const judgeReplicas = (
   if (ready.length === 0)
     return [
       error(
-        "no replica is ready: nothing is granted, and no pod with the label is made",
+        "no replica is ready: no leases can be granted, and pods labeled for injection cannot be created",
         wanted === 0
           ? `kubectl scale deployment fenceline -n ${namespace} --replicas=2`
           : `kubectl describe pods -n ${namespace} -l app.kubernetes.io/name=fenceline`,
@@ -189,7 +195,7 @@ export const judgeReplicas = (
   if (missing === undefined) return [];
   return [
     error(
-      `the Service has an address of ${missing}, and no replica has one: whoever asks there gets no answer`,
+      `the Service has an ${missing} address, but no replica has one: requests to that address fail`,
       served === undefined
         ? restore
         : `kubectl patch service fenceline -n ${namespace} --type=merge -p '{"spec":{"ipFamilyPolicy":"SingleStack","ipFamilies":["${served}"]}}'`,
@@ -237,21 +243,26 @@ export const judgeWebhook = (
   { namespace, restore }: Installation,
 ): CheckFinding[] => {
   if (configuration === undefined)
-    return [error(`the webhook ${webhookName} is not there: pods with its label are refused`, restore)];
+    return [
+      error(`the webhook ${webhookName} is not installed: pods labeled for injection are rejected`, restore),
+    ];
   if (!isAsked(configuration, namespace))
     return [
-      error(`the webhook ${webhookName} was changed: pods with its label may start without a token`, restore),
+      error(
+        `the webhook ${webhookName} was changed: pods labeled for injection may start without a token`,
+        restore,
+      ),
     ];
   const restart = `kubectl rollout restart deployment/fenceline -n ${namespace}`;
   const certificate = readCertificate(chain);
   if (certificate === undefined) return [error("there is no certificate in Secret fenceline-tls", restart)];
   if (certificate.until < now)
-    return [error(`the certificate ended ${span(secondsBetween(certificate.until, now))} ago`, restart)];
+    return [error(`the certificate expired ${span(secondsBetween(certificate.until, now))} ago`, restart)];
   const left = secondsBetween(now, certificate.until);
   if (left < renewedSeconds)
     return [
       warning(
-        `the certificate ends in ${span(left)}, and was not renewed`,
+        `the certificate expires in ${span(left)} and was not renewed`,
         `kubectl logs -n ${namespace} -l app.kubernetes.io/name=fenceline --tail=-1 | grep -i certificate`,
       ),
     ];
@@ -262,7 +273,7 @@ export const judgeWebhook = (
   const bundle = `$(kubectl get secret fenceline-tls -n ${namespace} -o jsonpath='{.data.ca\\.crt}')`;
   return [
     error(
-      "the API server does not trust the webhook's certificate: pods with its label are refused",
+      "the API server does not trust the webhook's certificate: pods labeled for injection are rejected",
       isTrusted(chain, authorities)
         ? `kubectl patch mutatingwebhookconfiguration ${webhookName} --type=json -p '[{"op":"add","path":"/webhooks/0/clientConfig/caBundle","value":"'${bundle}'"}]'`
         : restart,
@@ -287,13 +298,13 @@ export const judgeTrialPod = (
   if (isCall && cutOff !== undefined)
     return [
       error(
-        `the API server does not reach the webhook (${cutOff}), and refuses every pod with an agent: a firewall between control plane and nodes often lets port 10250 through, and no other`,
+        `the API server cannot reach the webhook (${cutOff}) and rejects all pods labeled for injection: a firewall between the control plane and nodes often allows only port 10250`,
         isHelm
           ? `${restore} --set port=10250`
           : "set port: 10250 in the chart, or open 8443: docs/getting-started/installation.md",
       ),
     ];
-  const what = `pods with an agent are refused in ${namespace}: ${refusal}`;
+  const what = `pods labeled for injection are rejected in ${namespace}: ${refusal}`;
   if (isCall) return [error(what, restore)];
   if (refusal.includes("security context constraint") && refusal.includes("initContainers[0]"))
     return [
@@ -304,7 +315,7 @@ export const judgeTrialPod = (
           : "set openshift: true in the chart: docs/getting-started/installation.md",
       ),
     ];
-  throw new CannotLook(`a pod for trial is refused in ${namespace}: ${refusal}`);
+  throw new CannotLook(`the dry-run pod was rejected in ${namespace}: ${refusal}`);
 };
 
 /**
@@ -328,6 +339,6 @@ export const judgeWorker = (
   if (refused.length === 0) return [];
   const bind = `kubectl create rolebinding fenceline-${name} -n ${namespace} --clusterrole=fenceline-worker --serviceaccount=${namespace}:${name}`;
   return refused.length === may.size
-    ? [error(`${account} may acquire no resource of its namespace`, bind)]
+    ? [error(`${account} lacks permission to acquire any resource in its namespace`, bind)]
     : [warning(`${account} may not acquire ${refused.join(", ")}`, bind)];
 };

@@ -41,14 +41,14 @@ const findings = (list: { result: string; message: string; hint: string }[]) =>
 
 it.each<[string, ReturnType<typeof resource>, string[]]>([
   ["ready", resource({ conditions: [ready] }), []],
-  ["just made", resource({}, {}, { creationTimestamp: "2026-12-01T00:09:50Z" }), []],
+  ["newly created", resource({}, {}, { creationTimestamp: "2026-12-01T00:09:50Z" }), []],
   [
-    "never looked at",
+    "not reconciled",
     resource({}),
-    ["error: shop/orders: no controller has looked at it yet > kubectl get pods -A"],
+    ["error: shop/orders: no controller has reconciled it yet > kubectl get pods -A"],
   ],
   [
-    "not ready, by a controller of before, which wrote no codes",
+    "not ready according to an older controller that writes no codes",
     resource({ conditions: [condition("Ready", "False", "LeaseNotBound")] }),
     ["error: shop/orders: do this > fenceline describe shop/orders"],
   ],
@@ -56,7 +56,7 @@ it.each<[string, ReturnType<typeof resource>, string[]]>([
     "suspended",
     resource({ conditions: [condition("Ready", "False", "Suspended")] }, { suspend: true }),
     [
-      "warning: shop/orders: it is suspended, and nobody new is granted it > kubectl patch fencedresource orders",
+      "warning: shop/orders: it is suspended, so new grants are blocked > kubectl patch fencedresource orders",
     ],
   ],
   [
@@ -109,7 +109,7 @@ it("reports a rejected stale write for 15 minutes", () => {
   const refused = (refusedStaleTime: string) =>
     judgeRefusals([resource({ boundary: { refusedStaleTime } })], now);
   expect(findings(refused("2026-12-01T00:05:00Z"))).toEqual([
-    "warning: shop/orders: an earlier holder still wrote 5m ago, and was refused > fenceline history shop/orders",
+    "warning: shop/orders: a stale write from a previous holder was rejected 5m ago > fenceline history shop/orders",
   ]);
   expect(refused("2026-11-30T23:54:00Z")).toEqual([]);
 });
@@ -132,10 +132,10 @@ const held = { holderIdentity: "user:a/b" };
 
 it.each<[string, number, WrittenLease, boolean]>([
   ["free for minutes", 2, lease({ renewTime: "2026-12-01T00:05:00.000000Z" }), true],
-  ["run out for minutes", 2, lease({ ...held, renewTime: "2026-12-01T00:05:00.000000Z" }), true],
+  ["expired for minutes", 2, lease({ ...held, renewTime: "2026-12-01T00:05:00.000000Z" }), true],
   ["free for a moment", 2, lease({ renewTime: "2026-12-01T00:09:40.000000Z" }), false],
   ["held", 2, lease({ ...held, renewTime: "2026-12-01T00:09:59.000000Z" }), false],
-  ["wanted by nobody", 0, lease({ renewTime: "2026-12-01T00:05:00.000000Z" }), false],
+  ["idle", 0, lease({ renewTime: "2026-12-01T00:05:00.000000Z" }), false],
 ])("checks for stalled grants when a resource is %s with %i waiters", (_, waiters, one, isWrong) => {
   const found = judgeWaiters([resource({ conditions: [ready], waiters })], [one], now);
   expect(found).toHaveLength(isWrong ? 1 : 0);
@@ -148,17 +148,17 @@ const wrote = (manager: string, fieldsV1: Record<string, unknown>) => ({
 it.each<[string, WrittenLease, string[]]>([
   ["by the controller", lease(held, wrote("fenceline-controller", { "f:spec": {} })), []],
   [
-    "by kubectl, a label of its own",
+    "by kubectl, adding an unrelated label",
     lease(held, wrote("kubectl-label", { "f:metadata": { "f:labels": { "f:team": {} } } })),
     [],
   ],
   [
-    "by kubectl, its holder",
+    "by kubectl, changing its holder",
     lease(held, wrote("kubectl-edit", { "f:spec": { "f:holderIdentity": {} } })),
     ["warning: shop/orders: kubectl-edit changed its Lease 60s ago"],
   ],
   [
-    "by kubectl, its token",
+    "by kubectl, changing its token",
     lease(
       held,
       wrote("kubectl-edit", { "f:metadata": { "f:annotations": { "f:fenceline.dev/token": {} } } }),
@@ -241,7 +241,7 @@ it.each<[string[], string[], string[]]>([
   [
     ["app", "report"],
     ["app"],
-    [`warning: shop/orders: report may write to public.orders but not show a token`],
+    [`warning: shop/orders: report may write to public.orders but cannot present a token`],
   ],
   [["app"], ["other"], [`error: shop/orders: app may write`]],
   [
@@ -252,7 +252,7 @@ it.each<[string[], string[], string[]]>([
   [
     [],
     [],
-    [`warning: shop/orders: no worker may write to public.orders > grant the login of its application`],
+    [`warning: shop/orders: no worker may write to public.orders > grant the application's database role`],
   ],
 ])(
   "compares database roles that can write (%j) with those that can present a token (%j)",

@@ -62,11 +62,11 @@ export const judgeSpecs = (resources: readonly FencedResource[], now: WallTime):
     if (ready === undefined)
       return ageOf(metadata.creationTimestamp, now) < patienceSeconds
         ? []
-        : [error(`${key}: no controller has looked at it yet`, lookAtPods, key)];
+        : [error(`${key}: no controller has reconciled it yet`, lookAtPods, key)];
     if (spec.suspend && ready.reason === "Suspended")
       return [
         warning(
-          `${key}: it is suspended, and nobody new is granted it`,
+          `${key}: it is suspended, so new grants are blocked`,
           `kubectl patch fencedresource ${metadata.name} -n ${metadata.namespace} --type=merge -p '{"spec":{"suspend":false}}'`,
           key,
         ),
@@ -101,7 +101,7 @@ export const judgeRefusals = (resources: readonly FencedResource[], now: WallTim
       ? []
       : [
           warning(
-            `${key}: an earlier holder still wrote ${span(seconds)} ago, and was refused`,
+            `${key}: a stale write from a previous holder was rejected ${span(seconds)} ago`,
             `fenceline history ${key}`,
             key,
           ),
@@ -137,7 +137,7 @@ export const judgeWaiters = (
       ? []
       : [
           error(
-            `${state.resource}: ${state.waiters} wait, and it has been free for ${span(free)}`,
+            `${state.resource}: not granted for ${span(free)} although it is free (waiters: ${state.waiters})`,
             lookAtPods,
             state.resource,
           ),
@@ -164,7 +164,7 @@ export const judgeLeases = (
     if (lease.metadata.labels?.[resourceLabel] !== resourceLabelValue(name))
       return [
         error(
-          `${key}: its Lease lacks the label ${resourceLabel}, so it counts as somebody else's (held by ${lease.spec.holderIdentity ?? "nobody"}): if nobody needs it, delete it`,
+          `${key}: its Lease lacks the label ${resourceLabel}, so Fenceline does not manage it (held by ${lease.spec.holderIdentity ?? "nobody"}): delete it if it is unused`,
           remove,
           key,
         ),
@@ -176,7 +176,7 @@ export const judgeLeases = (
       ? notReady("FL012", resource)
       : [
           warning(
-            `${key}: ${stranger.manager} changed its Lease ${span(ageOf(stranger.time, now))} ago: deleted, it is made anew, and its holder has to acquire again`,
+            `${key}: ${stranger.manager} changed its Lease ${span(ageOf(stranger.time, now))} ago: delete the Lease to have it recreated; its holder must then acquire it again`,
             remove,
             key,
           ),
@@ -201,7 +201,7 @@ export const judgeSequences = (
         ? notReady("FL013", resource)
         : [
             error(
-              `${key}: its sequence is gone, and tokens up to ${known} may have been handed out`,
+              `${key}: its FencedSequence is missing, and tokens up to ${known} may have been issued`,
               `kubectl patch fencedresource ${metadata.name} -n ${metadata.namespace} --type=merge -p '{"spec":{"tokens":{"floor":"${known}"}}}'`,
               key,
             ),
@@ -210,7 +210,7 @@ export const judgeSequences = (
       ? notReady("FL013", resource)
       : [
           warning(
-            `${key}: its sequence was put back from a copy: the controller opens it above every token known`,
+            `${key}: its FencedSequence was restored from a backup: the controller will resume it above the highest known token`,
             lookAtPods,
             key,
           ),
@@ -241,7 +241,7 @@ export const judgeLogins = (tables: readonly TableLogins[]): CheckFinding[] =>
       const [worker, ...others] = workers;
       const hint =
         worker === undefined || others.length > 0
-          ? `grant the login of its application select, insert, update and delete on ${relation}`
+          ? `grant the application's database role select, insert, update and delete on ${relation}`
           : inPsql(grantTable(relation, worker));
       return [warning(`${resource}: no worker may write to ${relation}`, hint, resource)];
     }
@@ -250,7 +250,7 @@ export const judgeLogins = (tables: readonly TableLogins[]): CheckFinding[] =>
       .filter((login) => !workers.includes(login))
       .map((login) =>
         say(
-          `${resource}: ${login} may write to ${relation} but not show a token, so all that it writes is refused`,
+          `${resource}: ${login} may write to ${relation} but cannot present a token, so all its writes are rejected`,
           inPsql(grantWorker(login)),
           resource,
         ),
@@ -281,7 +281,7 @@ export const judgeClocks = (leases: readonly WrittenLease[], machine: number | u
     .map(([who, seconds]) =>
       warning(
         `the clock of ${who} is ${span(Math.abs(seconds))} ${seconds > 0 ? "ahead of" : "behind"} the API server's`,
-        "set it, as by chronyc makestep; no token depends on it, but certificates and what people read do",
+        "synchronize the clock, for example with chronyc makestep; skew affects certificates and displayed times, but not fencing tokens",
       ),
     );
 };

@@ -93,7 +93,7 @@ export const readOne = async (
   if (found.outcome === "absent")
     throw new CliError(
       "failed",
-      `there is no FencedResource ${name.namespace}/${name.name}: get -A lists all that there are`,
+      `there is no FencedResource ${name.namespace}/${name.name}: list resources with fenceline get -A`,
     );
   const lease = await client.get(leaseKind, { namespace: name.namespace, name: leaseName(name.name) });
   return resourceView(found.object, lease.outcome === "found" ? lease.object : undefined, now());
@@ -118,9 +118,9 @@ export const leaseText = ({ state, lease, resource }: ResourceView, now: WallTim
     return lease?.metadata.annotations?.[leaseAnnotations.forced] === undefined ||
       state.guarantee === "Fenced"
       ? "free"
-      : `free ${durationSeconds + lockDelaySeconds} s after it was taken away`;
+      : `free ${durationSeconds + lockDelaySeconds} s after the force-release`;
   const when = ago(state.leaseExpiry, now);
-  return state.expired ? `ran out ${when}; free for the next one` : `ends ${when} unless renewed`;
+  return state.expired ? `expired ${when}; available to the next holder` : `expires ${when} unless renewed`;
 };
 
 export interface TableOptions {

@@ -27,13 +27,13 @@ const checksOf = ({ stdout }: { stdout: string }): CheckReport[] =>
   (JSON.parse(stdout) as { checks: CheckReport[] }).checks;
 /** Checks that did not pass, except those skipped because a prerequisite check failed. */
 const troubles = (checks: readonly CheckReport[]) =>
-  checks.filter(({ result, reason }) => result !== "ok" && reason?.endsWith("comes first") !== true);
+  checks.filter(({ result, reason }) => result !== "ok" && reason?.endsWith("must pass first") !== true);
 
 it("passes on an installation from deploy/install.yaml and writes nothing", async () => {
   await put(orders());
   const before = installation.api.revision();
   const said = await doctor("--as", "shop/worker");
-  expect(said.stdout).not.toMatch(/^ +(error|warning|could not look|>) /m);
+  expect(said.stdout).not.toMatch(/^ +(error|warning|not checked|>) /m);
   expect(said.stdout).toMatch(/^Cluster\n {2}ok +FL001 {2}the API server answers, .*\n/);
   expect(said).toMatchObject({ code: 0, stderr: "" });
   expect(said.stdout.match(/^ {2}ok /gm)).toHaveLength(18);
@@ -42,21 +42,21 @@ it("passes on an installation from deploy/install.yaml and writes nothing", asyn
 
 it.each<[string, () => Promise<void> | void, string, string, string]>([
   [
-    "a definition that is gone",
+    "a missing CRD",
     () => remove("CustomResourceDefinition", "fencedtasks.fenceline.dev"),
     "FL004",
-    "fencedtasks.fenceline.dev is not there",
+    "fencedtasks.fenceline.dev is not installed",
     "fenceline crds | kubectl apply --server-side --force-conflicts -f -",
   ],
   [
     "a policy without its binding",
     () => remove("ValidatingAdmissionPolicyBinding", "leases.fenceline.dev"),
     "FL005",
-    "the policy leases.fenceline.dev is not in force: its binding is gone",
+    "the policy leases.fenceline.dev is not enforced: its binding is missing",
     "kubectl apply --server-side --force-conflicts -f deploy/install.yaml",
   ],
   [
-    "a controller that lacks a right",
+    "a controller that lacks a permission",
     () => installation.api.reviews.forbid(controller, "patch", "*"),
     "FL006",
     "fenceline-system/fenceline-controller may not patch fencedresources.fenceline.dev, patch fencedtasks.fenceline.dev, patch fencedresources/status.fenceline.dev, ",
@@ -73,7 +73,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
     "no webhook",
     () => remove("MutatingWebhookConfiguration", "inject.fenceline.dev"),
     "FL008",
-    "the webhook inject.fenceline.dev is not there",
+    "the webhook inject.fenceline.dev is not installed",
     "kubectl apply --server-side --force-conflicts -f deploy/install.yaml",
   ],
   [
@@ -85,14 +85,14 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
           failed("InternalError", 'failed calling webhook "inject.fenceline.dev": context deadline exceeded'),
       ),
     "FL015",
-    "the API server does not reach the webhook (context deadline exceeded)",
+    "the API server cannot reach the webhook (context deadline exceeded)",
     "set port: 10250 in the chart, or open 8443: docs/getting-started/installation.md",
   ],
   [
     "a worker without a Role",
     () => installation.api.reviews.forbid("system:serviceaccount:shop:worker", "acquire", "*"),
     "FL009",
-    "shop/worker may acquire no resource of its namespace",
+    "shop/worker lacks permission to acquire any resource in its namespace",
     "kubectl create rolebinding fenceline-worker -n shop --clusterrole=fenceline-worker --serviceaccount=shop:worker",
   ],
   [
@@ -103,7 +103,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
     "fenceline describe shop/orders",
   ],
   [
-    "a sequence that is gone",
+    "a missing FencedSequence",
     () =>
       put(
         orders({
@@ -111,7 +111,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
         }),
       ),
     "FL013",
-    "shop/orders: its sequence is gone, and tokens up to 64 may have been handed out",
+    "shop/orders: its FencedSequence is missing, and tokens up to 64 may have been issued",
     `kubectl patch fencedresource orders -n shop --type=merge -p '{"spec":{"tokens":{"floor":"64"}}}'`,
   ],
 ])("reports %s as the only error, with a fix", async (_, spoil, code, message, hint) => {
@@ -206,14 +206,14 @@ it("reports a check as neither ok nor failed when read permission is missing", a
   expect(said.code).toBe(0);
   for (const code of ["FL008", "FL015"])
     expect(said.stdout).toMatch(
-      new RegExp(`\\n {2}could not look +${code} .*\\n +GET .*you may not read Secrets\\n`),
+      new RegExp(`\\n {2}not checked +${code} .*\\n +GET .*you may not read Secrets\\n`),
     );
 });
 
 it("fails for a namespace that does not exist", async () => {
   const said = await doctor("-n", "shpo");
   expect(said).toMatchObject({ code: 1, stdout: "" });
-  expect(said.stderr).toBe("fenceline: there is no namespace shpo: correct -n, or leave it out\n");
+  expect(said.stderr).toBe("fenceline: there is no namespace shpo: correct or omit -n\n");
   installation.api.fault({ when: ({ request }) => request.path.endsWith("/namespaces/shpo") }, async () => ({
     status: 403,
     headers: {},
@@ -269,9 +269,9 @@ it("reports only one error when the API server is unreachable", async () => {
 });
 
 it.each([
-  [["--as", "worker"], "--as worker: write namespace/serviceaccount"],
-  [["--wait", "soon"], "--wait soon: give seconds"],
-  [["-o", "yaml"], "-o yaml: give json"],
+  [["--as", "worker"], "--as worker: use namespace/serviceaccount"],
+  [["--wait", "soon"], "--wait soon: expected a number of seconds"],
+  [["-o", "yaml"], "-o yaml: expected json"],
 ])("rejects the flags %j", async (flags, message) => {
   expect(await doctor(...flags)).toEqual({ code: 2, stdout: "", stderr: `fenceline: ${message}\n` });
 });

@@ -64,7 +64,7 @@ describe("exec while holding the lease", { timeout }, () => {
     const run = exec(coordinator, ["true"]);
     expect(await run.ended).toBe(0);
     expect(run.stderr()).toContain(
-      "fenceline: shop/orders: open effects of owners before: 2: see fenceline effects list shop/orders\n",
+      "fenceline: shop/orders: unresolved effects from previous holders: 2: see fenceline effects list shop/orders\n",
     );
   });
 
@@ -260,7 +260,7 @@ describe("exec when the lease is lost", { timeout }, () => {
     coordinator.on["release"] = () => ({ status: 200, body: { released: false, reason: "forced" } });
     const run = exec(coordinator, ["true"]);
     expect(await run.ended).toBe(122);
-    expect(run.stderr()).toContain("the right was gone before the command ended (forced)");
+    expect(run.stderr()).toContain("the lease was lost before the command ended (forced)");
   });
 
   it("SIGTSTP stops the command too, and SIGCONT continues both", async () => {

@@ -27,7 +27,7 @@ it("reports that no replica is ready and suggests alternatives", async () => {
     code: 6,
     stdout: "",
     stderr:
-      "fenceline: no pod of the Service fenceline in fenceline-system is ready: see fenceline doctor, or name an address by --server\n",
+      "fenceline: no pod of the Service fenceline in fenceline-system is ready: see fenceline doctor, or set --server\n",
   });
 });
 
@@ -48,6 +48,6 @@ it("reports the API server's error when port forwarding fails", async () => {
   const said = await release();
   expect(said).toMatchObject({ code: 6, stdout: "" });
   expect(said.stderr).toMatch(
-    /^fenceline: shop\/orders: the coordinator did not answer: .*pods\/fenceline-a\/portforward: 404: .*\n$/,
+    /^fenceline: shop\/orders: the coordinator did not respond: .*pods\/fenceline-a\/portforward: 404: .*\n$/,
   );
 });

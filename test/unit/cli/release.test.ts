@@ -26,7 +26,7 @@ describe("release --force", { timeout: 30_000 }, () => {
   it("force-releases the resource and sends the reason", async () => {
     expect(await release(force)).toEqual({
       code: 0,
-      stdout: "shop/orders: taken away from bob (token 42)\n",
+      stdout: "shop/orders: force-released from bob (token 42)\n",
       stderr: "",
     });
     expect(coordinator.calls).toMatchObject([
@@ -41,7 +41,10 @@ describe("release --force", { timeout: 30_000 }, () => {
 
   it("reports that the resource was not held", async () => {
     coordinator.on["force-release"] = () => ok({ released: false });
-    expect(await release(force)).toMatchObject({ code: 0, stdout: "shop/orders: nobody held it\n" });
+    expect(await release(force)).toMatchObject({
+      code: 0,
+      stdout: "shop/orders: not held; nothing to release\n",
+    });
   });
 
   it("exits 1 with one line when the request is rejected", async () => {
@@ -49,7 +52,7 @@ describe("release --force", { timeout: 30_000 }, () => {
     expect(await release(force)).toEqual({
       code: 1,
       stdout: "",
-      stderr: "fenceline: shop/orders: refused (forbidden): forbidden, says the test\n",
+      stderr: "fenceline: shop/orders: rejected (forbidden): forbidden, says the test\n",
     });
   });
 
@@ -57,13 +60,13 @@ describe("release --force", { timeout: 30_000 }, () => {
     coordinator.on["force-release"] = () => ({ status: 502, body: { error: "bad gateway" } });
     const said = await release(force);
     expect(said).toMatchObject({ code: 6, stdout: "" });
-    expect(said.stderr).toContain("look with fenceline get shop/orders\n");
+    expect(said.stderr).toContain("check the current state with fenceline get shop/orders\n");
   });
 
   it.each<[string, string[], string]>([
     ["without --force", ["--reason", "x"], "--force is required"],
-    ["without a reason", ["--force"], "--reason goes on record"],
-    ["with controls in the reason", ["--force", "--reason", "a\u001bb"], "printable characters"],
+    ["without a reason", ["--force"], "--reason is required for the audit record"],
+    ["with control characters in the reason", ["--force", "--reason", "a\u001bb"], "printable characters"],
   ])("exits 2 and sends no request %s", async (_, flags, text) => {
     const said = await release(flags);
     expect(said.code).toBe(2);

@@ -196,14 +196,14 @@ describe("argument parsing", () => {
   it.each(["", "/", "a/", "/b", "a/b/c", "A/b", "a/b\u001b", `a/${"b".repeat(254)}`])(
     "rejects the resource name %j",
     (text) => {
-      expect(() => resourceNamed(text, "shop")).toThrow("write namespace/name");
+      expect(() => resourceNamed(text, "shop")).toThrow("use namespace/name");
     },
   );
 
   it("accepts only known output formats", () => {
     expect(outputOf("json")).toBe("json");
     expect(outputOf(undefined)).toBeUndefined();
-    expect(() => outputOf("xml")).toThrow("-o xml: give wide, json, yaml");
+    expect(() => outputOf("xml")).toThrow("-o xml: expected one of wide, json, yaml");
   });
 });
 

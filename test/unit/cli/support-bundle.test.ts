@@ -190,7 +190,7 @@ it("lists unreadable sections and includes the rest", async () => {
   const isAsked = ({ request }: { request: { path: string } }) => request.path.includes("/fencedsequences");
   installation.api.fault({ when: isAsked }, async () => json(403, refused), 9);
   const { stdout, stderr } = await bundle();
-  expect(stderr).toMatch(/^fenceline: not in it: FencedSequences: .*you may not list sequences\n$/);
+  expect(stderr).toMatch(/^fenceline: not collected: FencedSequences: .*you may not list sequences\n$/);
   expect(parse(stdout)).toMatchObject({
     notRead: [expect.stringContaining("you may not list sequences")],
     resources: [{ metadata: { name: "orders" } }],

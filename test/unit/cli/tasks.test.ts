@@ -72,7 +72,7 @@ describe("exec --task", { timeout }, () => {
     expect(await third.ended).toBe(124);
     expect(third.stdout()).toBe("");
     expect(third.stderr()).toContain(
-      "shop/import: the task takes no attempt: shop/import has ended (Succeeded: Completed): fenceline tasks retry shop/import begins it anew (task_ended)\n",
+      "shop/import: cannot begin a task attempt: shop/import has ended (Succeeded: Completed): fenceline tasks retry shop/import begins it anew (task_ended)\n",
     );
     expect(third.stderr()).toContain("released token 3\n");
   });
@@ -97,7 +97,9 @@ describe("exec --task", { timeout }, () => {
     writeFileSync(go, "");
     expect(await late.ended).toBe(122);
     expect(late.stdout()).toContain("409 shop/late continued under token 2: token 1 is stale");
-    expect(late.stderr()).toContain("the task does not take this end: shop/late continued under token 2");
+    expect(late.stderr()).toContain(
+      "the task did not accept this outcome: shop/late continued under token 2",
+    );
 
     const shown = lines(await tasks("show", "shop/late"));
     expect(shown).toContain("State:  Succeeded (Completed): the work is done");
@@ -113,7 +115,7 @@ describe("exec --task", { timeout }, () => {
     const run = exec("shop/cancelled", "console.log('works'); setInterval(() => {}, 1000)");
     await run.says("works");
     expect(lines(await tasks("show", "shop/cancelled"))).toContainEqual(
-      expect.stringMatching(/^Held by: {2}\S+: ends in \d+s unless renewed$/),
+      expect.stringMatching(/^Held by: {2}\S+: expires in \d+s unless renewed$/),
     );
     await tasks("cancel", "shop/cancelled", "--reason", "wrong file");
     expect(await run.ended).toBe(122);
@@ -221,7 +223,7 @@ describe("tasks", { timeout }, () => {
       /\nthen: fenceline tasks retry .*\n$/,
     );
     expect(await tasks("retry", "shop/decided", "--reason", "right file")).toMatchObject({
-      stdout: "shop/decided is Pending: it goes on from checkpoint 1\n",
+      stdout: "shop/decided is Pending: it resumes from checkpoint 1\n",
     });
     expect(await tasks("retry", "shop/decided", "--reason", "again")).toMatchObject({
       code: 1,
@@ -229,7 +231,7 @@ describe("tasks", { timeout }, () => {
     });
     await tasks("cancel", "shop/decided", "--reason", "no");
     expect(await tasks("retry", "shop/decided", "--from-start", "--reason", "anew")).toMatchObject({
-      stdout: "shop/decided is Pending: it goes on from the start\n",
+      stdout: "shop/decided is Pending: it resumes from the start\n",
     });
     expect(lines(await tasks("list"))).toContain(
       "shop/decided  Pending  Retried  1  " + (await attemptOf("shop/decided")),
@@ -245,13 +247,17 @@ describe("tasks", { timeout }, () => {
   });
 
   it.each<[string[], number, string]>([
-    [["show", "shop/none"], 1, "there is no FencedTask shop/none: tasks list -A lists all that there are"],
-    [["show", "a/b/c"], 2, "a/b/c is no resource"],
-    [["retry", "shop/none"], 2, "--reason goes on record"],
-    [["cancel", "shop/none", "--reason", "x"], 1, "refused (unknown_task): there is no FencedTask shop/none"],
-    [["reconcile", "shop/none", "--reason", "x"], 2, "--outcome is required: give Succeeded or Failed"],
-    [["reconcile", "shop/none", "--outcome", "done"], 2, "--outcome done: give Succeeded or Failed"],
-    [["list", "-o", "xml"], 2, "-o xml: give wide, json, yaml"],
+    [["show", "shop/none"], 1, "there is no FencedTask shop/none: list tasks with fenceline tasks list -A"],
+    [["show", "a/b/c"], 2, "a/b/c is not a valid resource name"],
+    [["retry", "shop/none"], 2, "--reason is required for the audit record"],
+    [
+      ["cancel", "shop/none", "--reason", "x"],
+      1,
+      "rejected (unknown_task): there is no FencedTask shop/none",
+    ],
+    [["reconcile", "shop/none", "--reason", "x"], 2, "--outcome is required: expected Succeeded or Failed"],
+    [["reconcile", "shop/none", "--outcome", "done"], 2, "--outcome done: expected Succeeded or Failed"],
+    [["list", "-o", "xml"], 2, "-o xml: expected one of wide, json, yaml"],
   ])("rejects %j with exit code %i", async (words, code, text) => {
     const said = await tasks(...words);
     expect(said).toMatchObject({ code, stdout: "" });
@@ -270,7 +276,7 @@ it("sends decisions to the cluster in KUBECONFIG instead of fenceline dev, as re
       code: 2,
       stdout: "",
       stderr: expect.stringMatching(
-        /^fenceline: at the cluster that KUBECONFIG names, .*\nfenceline: kubeconfig \/somewhere: .*\n$/,
+        /^fenceline: using the cluster from KUBECONFIG .*\nfenceline: kubeconfig \/somewhere: .*\n$/,
       ),
     });
 });

@@ -12,7 +12,7 @@ const setUp = (expirationSeconds: number) => {
       const body = { spec: { expirationSeconds }, status: { token: `token-${requests.length}` } };
       return Promise.resolve({ status: 201, headers: {}, body: JSON.stringify(body) });
     },
-    open: () => Promise.reject(new Error("nobody watches")),
+    open: () => Promise.reject(new Error("unexpected watch")),
   });
   const clock = makeFakeClock();
   return { requests, clock, tokens: makeTokens(client, "shop/worker", clock) };

@@ -23,53 +23,57 @@ describe("exec usage errors", { timeout: 30_000 }, () => {
     ["no command", () => [...base(), "--"], "a command is required after --"],
     ["no dashes", () => [...base(), "true"], "write the command after --, as in: fenceline exec … -- true"],
     ["an unknown flag", () => [...base(), "--waite", "--", "true"], "unknown option '--waite'"],
-    ["no namespace", () => ["exec", "--resource", "orders", "--", "true"], "write namespace/name"],
+    ["no namespace", () => ["exec", "--resource", "orders", "--", "true"], "use namespace/name"],
     [
-      "a wait that is no number",
+      "a non-numeric --wait",
       () => [...base(), "--wait", "soon", "--", "true"],
-      "--wait soon: give seconds",
+      "--wait soon: expected a number of seconds",
     ],
     [
-      "a grace that is no number",
+      "a negative --grace",
       () => [...base(), "--grace", "-1", "--", "true"],
-      "--grace -1: give seconds",
+      "--grace -1: expected a number of seconds",
     ],
-    ["an endless label", () => [...base(), "--label", "x".repeat(129), "--", "true"], "1 to 128 printable"],
-    ["controls in a label", () => [...base(), "--label", "a\u001b[1m", "--", "true"], "1 to 128 printable"],
+    ["an overlong label", () => [...base(), "--label", "x".repeat(129), "--", "true"], "1 to 128 printable"],
     [
-      "nothing named",
+      "control characters in a label",
+      () => [...base(), "--label", "a\u001b[1m", "--", "true"],
+      "1 to 128 printable",
+    ],
+    [
+      "no server or credentials",
       () => ["exec", "--resource", "a/b", "--", "true"],
-      "no fenceline dev runs here: start it",
+      "fenceline dev is not running: start it",
     ],
     [
       "neither server nor cluster",
       () => ["exec", "--resource", "a/b", "--token-file", file("token"), "--", "true"],
-      "name a file by --kubeconfig, or the coordinator by --server, or start fenceline dev",
+      "set --kubeconfig or --server, or start fenceline dev",
     ],
     [
       "no TLS",
       () => ["exec", "--resource", "a/b", "--server", "http://h", "--", "true"],
-      "write https://host:8443",
+      "use https://host:8443",
     ],
     [
       "a password",
       () => ["exec", "--resource", "a/b", "--server", "https://u:p@h", "--", "true"],
-      "at most a path",
+      "only a host, port and optional path",
     ],
-    ["nobody asking", () => [...to, "--", "true"], "--token-file or --service-account is required"],
+    ["no credentials", () => [...to, "--", "true"], "--token-file or --service-account is required"],
     [
-      "a token file that holds something else",
+      "an invalid token file",
       () => [...to, "--token-file", file("words"), "--", "true"],
-      "holds no bearer token: one word",
+      "contains no valid bearer token: expected a single token",
     ],
-    ["two asking", () => [...base(), "--service-account", "a", "--", "true"], "one of them"],
+    ["conflicting credentials", () => [...base(), "--service-account", "a", "--", "true"], "one of them"],
     [
       "no CA file",
       () => [...base(), "--ca-file", "/no/ca", "--", "true"],
       "cannot read --ca-file /no/ca: ENOENT",
     ],
     [
-      "a CA file that is none",
+      "an invalid CA file",
       () => [...base(), "--ca-file", file("token"), "--", "true"],
       "no certificate in PEM",
     ],
@@ -84,7 +88,7 @@ describe("exec usage errors", { timeout: 30_000 }, () => {
       () => [...to, "--service-account", "a", "--", "true"],
       "no cluster: /nonexistent/.kube/config",
     ],
-    ["a bad account", () => [...to, "--service-account", "A/../b", "--", "true"], "write namespace/name"],
+    ["a bad account", () => [...to, "--service-account", "A/../b", "--", "true"], "use namespace/name"],
   ])("prints one line and exits 120 for %s", async (_, args, text) => {
     const said = await cli(args());
     expect(said.stderr).toContain(text);
@@ -108,11 +112,15 @@ it.each<[string, string[]]>([
 describe("usage errors of other commands", { timeout: 30_000 }, () => {
   it.each<[string, string[], string]>([
     ["no command", [], "no command given: see fenceline --help"],
-    ["an unknown one", ["gett"], "unknown command 'gett' (Did you mean get?): see fenceline --help"],
+    ["an unknown command", ["gett"], "unknown command 'gett' (Did you mean get?): see fenceline --help"],
     ["an unknown flag", ["version", "--loud"], "unknown option '--loud'"],
-    ["too many words", ["version", "now"], "too many arguments"],
-    ["half a command", ["tasks"], "no command given: see fenceline tasks --help"],
-    ["a misspelt fault", ["dev", "paus", "bob"], "there is no fenceline dev paus: see fenceline dev --help"],
+    ["extra arguments", ["version", "now"], "too many arguments"],
+    ["a missing subcommand", ["tasks"], "no command given: see fenceline tasks --help"],
+    [
+      "a misspelt fault",
+      ["dev", "paus", "bob"],
+      "unknown command: fenceline dev paus: see fenceline dev --help",
+    ],
     ["controller without configuration", ["controller"], "required option '--config <file>' not specified"],
   ])("prints one line and exits 2 for %s", async (_, args, text) => {
     const said = await cli(args);
