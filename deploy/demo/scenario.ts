@@ -76,7 +76,7 @@ const start = async (
   const lines: string[] = [];
   for (const stream of [child.stdout, child.stderr])
     createInterface({ input: stream }).on("line", (line) => {
-      if (line.includes("fenceline dev of this machine")) return;
+      if (line.includes("using the local fenceline dev")) return;
       lines.push(line);
       const marked = line.startsWith("REJECTED") ? styleText(["bold", "red"], line) : line;
       console.log(

@@ -34,7 +34,7 @@ const effects = (user: string, ...args: string[]) =>
   cli(["effects", ...args, "--database-url-file", join(folder, user)]);
 
 test("was it charged? list, look, decide", async () => {
-  expect((await effects("reader", "list")).stdout).toMatch(/nothing is open/);
+  expect((await effects("reader", "list")).stdout).toMatch(/no unresolved effects/);
   const charge = (send: () => Promise<unknown>) =>
     runEffect(pool, { resource, token: 42n }, { name: "charge", id: "2026/7" }, send).catch(
       (error: unknown) => (error instanceof EffectError ? error.code : error),
@@ -46,10 +46,10 @@ test("was it charged? list, look, decide", async () => {
   const [namespace = "", name = ""] = resource.split("/");
   expect((await effects("reader", "list", name, "-n", namespace)).stdout).toBe(listed.stdout);
   expect((await effects("reader", "list", "shop/misspelt")).stdout).toBe(
-    `nothing was ever sent for shop/misspelt; there are effects of ${resource}\n`,
+    `no effects recorded for shop/misspelt; resources with effects include ${resource}\n`,
   );
   const shown = await effects("reader", "show", resource, "charge/2026/7");
-  expect(shown.stdout).toMatch(/nobody knows whether it was done[^]*effects reconcile/);
+  expect(shown.stdout).toMatch(/the operation may have been applied[^]*effects reconcile/);
   const decide = [
     "reconcile",
     resource,
@@ -70,7 +70,7 @@ test("was it charged? list, look, decide", async () => {
     /succeeded at \d{4}-\S+Z by admin/,
   );
   expect(await charge(() => Promise.reject(new Error("sent twice")))).toBe("effect_expired");
-  expect((await effects("reader", "list")).stdout).toMatch(/nothing is open/);
+  expect((await effects("reader", "list")).stdout).toMatch(/no unresolved effects/);
   const all = await effects("reader", "list", "--all", "-o", "json");
   expect(JSON.parse(all.stdout)).toMatchObject({
     items: [
@@ -80,11 +80,14 @@ test("was it charged? list, look, decide", async () => {
 });
 
 test.each([
-  [["show", "orders", "charge/1"], "orders is no resource: write namespace/name"],
-  [["show", "shop/orders", "charge"], "charge is no effect: write its name and id, as charge/4711"],
+  [["show", "orders", "charge/1"], "orders is not a valid resource name: use namespace/name"],
+  [["show", "shop/orders", "charge"], "charge is not a valid effect: use name/id, such as charge/4711"],
   [["show", "shop/orders", "charge/1"], "nothing was ever sent under this name"],
   [["reconcile", "shop/orders", "charge/1", "--reason", "x"], "--outcome is required"],
-  [["reconcile", "shop/orders", "charge/1", "--outcome", "rejected"], "--reason goes on record"],
+  [
+    ["reconcile", "shop/orders", "charge/1", "--outcome", "rejected"],
+    "--reason is required for the audit record",
+  ],
   [["reconcile", "shop/orders", "charge/1", "--outcome", "rejected", "--reason", "  "], "not only spaces"],
 ])("%s is told what is wrong in one line", async (args, words) => {
   const { code, stderr } = await effects("admin", ...args);

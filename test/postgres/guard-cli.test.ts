@@ -78,7 +78,7 @@ test("a name that no FencedResource can have is said", async () => {
   const { guard } = await database();
   const said = await guard("install", "--table", "orders", "--resource", "Shop/Orders");
   expect(said).toMatchObject({ code: 0 });
-  expect(said.stderr).toContain("no FencedResource can be called Shop/Orders");
+  expect(said.stderr).toContain("Shop/Orders is not a valid FencedResource name");
 });
 
 describe("fenceline guard", () => {

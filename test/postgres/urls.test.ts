@@ -237,7 +237,7 @@ describe("fenceline guard", () => {
     for (const none of [{}, { FENCELINE_DATABASE_URL: "" }])
       expect(await install(none)).toMatchObject({
         code: 2,
-        stderr: expect.stringContaining("no database is named"),
+        stderr: expect.stringContaining("no database is specified"),
       });
   });
 
@@ -246,7 +246,7 @@ describe("fenceline guard", () => {
     const { code, stderr } = await install({ PGHOST: folder }, "--database-url-file", file);
     expect([code, stderr]).toEqual([
       2,
-      `fenceline: --database-url-file ${file}: it is empty: write the URL there\n`,
+      `fenceline: --database-url-file ${file}: the file is empty: it must contain the database URL\n`,
     ]);
   });
 

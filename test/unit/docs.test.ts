@@ -115,7 +115,7 @@ test("each code that is named anywhere is one of the list, and opens a page or s
   for (const [code, { title }] of checkList) expect(runbook(code, undefined)).toContain(title);
   for (const [alert] of alertList) expect(runbook(alert, undefined)).toMatch(new RegExp(`^# ${alert}\n`));
   expect(runbook("fl018", undefined)).toContain("\n# FencelineBoundaryClosed\n");
-  expect(() => runbook("FL1", undefined)).toThrow("there is no page FL1: fenceline runbook lists");
+  expect(() => runbook("FL1", undefined)).toThrow("runbook page FL1 not found: run fenceline runbook");
 });
 
 /** Anchor of a heading, as GitHub makes it. */

@@ -97,7 +97,7 @@ describe("two that fight for one resource", () => {
       .poll(async () => (await cli(["why", `${namespace}/orders`, ...onCluster()])).stdout, {
         timeout: 20_000,
       })
-      .toMatch(/^alice has .* bob waits for it\./);
+      .toMatch(/^alice holds .* bob is waiting\./);
     first.child.kill("SIGTERM");
     expect(await first.ended).toBe(143);
     expect(first.stderr()).toContain("released token");
@@ -141,7 +141,7 @@ describe("two that fight for one resource", () => {
     const release = ["release", `${namespace}/orders`, "--force", "--reason", "maintenance", ...operator];
     const refused = await cli(release);
     expect(refused).toMatchObject({ code: 1, stdout: "" });
-    expect(refused.stderr).toMatch(/^fenceline: .*refused \(forbidden\).*\n$/);
+    expect(refused.stderr).toMatch(/^fenceline: .*rejected \(forbidden\).*\n$/);
     await cluster.apply({
       apiVersion: "rbac.authorization.k8s.io/v1",
       kind: "RoleBinding",
@@ -151,15 +151,17 @@ describe("two that fight for one resource", () => {
     });
     await expect
       .poll(async () => (await cli(release)).stdout, { timeout: 20_000 })
-      .toContain("taken away from alice (token ");
+      .toContain("force-released from alice (token ");
     expect(await first.ended).toBe(122);
     expect(first.stderr()).toContain(
       `lost (taken away by system:serviceaccount:${namespace}:operator: maintenance): stopping the command`,
     );
     const described = await cli(["describe", `${namespace}/orders`, ...onCluster()]);
-    expect(described.stdout).toMatch(/Taken away: .*maintenance/);
-    expect(described.stdout).toMatch(/Lease: +free 3 s after it was taken away; /);
-    await expect.poll(async () => (await cli(release)).stdout).toBe(`${namespace}/orders: nobody held it\n`);
+    expect(described.stdout).toMatch(/Force-released: .*maintenance/);
+    expect(described.stdout).toMatch(/Lease: +free 3 s after the force-release; /);
+    await expect
+      .poll(async () => (await cli(release)).stdout)
+      .toBe(`${namespace}/orders: not held; nothing to release\n`);
   });
 });
 
@@ -246,11 +248,11 @@ describe("bearers that are no good", () => {
     const as = ["--server", controller.server, "--ca-file", controller.caFile, "--token-file"];
     const run = fenceline(["exec", "--resource", `${namespace}/orders`, ...as, file, "--", "true"]);
     expect(await run.ended).toBe(124);
-    expect(run.stderr()).toContain("refused (forbidden)");
+    expect(run.stderr()).toContain("rejected (forbidden)");
     const may = await workerToken(cluster, namespace, "alice");
     const none = fenceline(["exec", "--resource", `${namespace}/none`, ...as, may, "--", "true"]);
     expect(await none.ended).toBe(124);
-    expect(none.stderr()).toContain("refused (unknown_resource)");
+    expect(none.stderr()).toContain("rejected (unknown_resource)");
   });
 });
 
@@ -296,7 +298,7 @@ describe("what people read", () => {
     const text = await describeIt();
     expect(text).toMatch(/Guarantee: +Advisory: reduces overlap, does not exclude it\n/);
     expect(text).toMatch(/Holder: +alice\n/);
-    expect(text).toMatch(/Lease: +ends in \ds unless renewed; 3 s, renewed every 1 s\n/);
+    expect(text).toMatch(/Lease: +expires in \ds unless renewed; 3 s, renewed every 1 s\n/);
     expect(text).toMatch(/Conditions\n +TYPE +STATUS +REASON +SINCE +MESSAGE\n/);
     expect(text).toMatch(/\n +Ready +True +/);
   });
@@ -369,7 +371,7 @@ describe("what cannot be read", () => {
     expect(said).toEqual({
       code: 1,
       stdout: "",
-      stderr: `fenceline: there is no FencedResource ${namespace}/orders: get -A lists all that there are\n`,
+      stderr: `fenceline: there is no FencedResource ${namespace}/orders: list resources with fenceline get -A\n`,
     });
     const none = await cli(["get", "-n", namespace, ...onCluster()]);
     expect(none).toEqual({ code: 0, stdout: "", stderr: `No FencedResources in namespace ${namespace}.\n` });

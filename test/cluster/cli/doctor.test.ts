@@ -174,7 +174,7 @@ it("what a database lacks: guard, rights of the controller, of a worker. Each ha
       within,
     )
     .toEqual([
-      expect.stringMatching(/^stock-.*app may write to public.stock but not show a token/),
+      expect.stringMatching(/^stock-.*app may write to public.stock but cannot present a token/),
       expect.stringMatching(/^bin-.*the boundary does not know this resource/),
       expect.stringMatching(/^shelf-.*login may not look after the boundary$/),
       expect.stringMatching(/^stock-.*Fenceline may not read Secret stock-/),
@@ -264,7 +264,7 @@ it("whoever may not look is told so, and nothing is called well", async () => {
   const said = await cli(["doctor", "--kubeconfig", kubeconfig, "--context", cluster.context]);
   expect(said.code).toBe(0);
   expect(said.stdout.match(/^ {2}ok .*/gm)).toEqual([expect.stringContaining("FL001")]);
-  expect(said.stdout.match(/^ {2}could not look /gm)).toHaveLength(15);
+  expect(said.stdout.match(/^ {2}not checked /gm)).toHaveLength(15);
 });
 
 it("the bundle for a bug report has all that this cluster knows", async () => {
@@ -272,7 +272,7 @@ it("the bundle for a bug report has all that this cluster knows", async () => {
   const { code, stdout, stderr } = await cli(["support-bundle", ...onCluster]);
   expect(code).toBe(0);
   // Of the pods that no node runs.
-  expect(stderr).toMatch(/^(fenceline: not in it: metrics of fenceline-.*\n){2}$/);
+  expect(stderr).toMatch(/^(fenceline: not collected: metrics of fenceline-.*\n){2}$/);
   const { resources, leases, sequences, events, configuration } = parse(stdout);
   expect([resources.length, leases.length, sequences.length]).toEqual([4, 5, 4]);
   expect(events).toContainEqual(expect.objectContaining({ reason: "GuaranteeChanged", type: "Normal" }));

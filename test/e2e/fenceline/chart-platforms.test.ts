@@ -51,7 +51,7 @@ test("a control plane that reaches no port but 10250: doctor finds it, and its c
         stdout,
       ) ?? [];
     await helm(lab, command.split(" "));
-    expect((await doctor("--wait", "120")).stdout).not.toMatch(/^ {2}(error|could not look) /m);
+    expect((await doctor("--wait", "120")).stdout).not.toMatch(/^ {2}(error|not checked) /m);
   } finally {
     await firewall.heal();
     await upgrade(lab, "0.1.0");

@@ -170,7 +170,7 @@ describe("the chart", () => {
     const namespace = await lab.namespace("doctor");
     const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
     const found = await cli(["doctor", "--wait", "60", ...flags], { version: "0.1.0" });
-    expect(found.stdout).not.toMatch(/^ {2}(warning|error|could not look) /m);
+    expect(found.stdout).not.toMatch(/^ {2}(warning|error|not checked) /m);
     expect(found).toMatchObject({ code: 0, stderr: "" });
     const { stdout, stderr } = await cli(["support-bundle", ...flags]);
     expect(stderr).toBe("");

@@ -22,7 +22,7 @@ test("an operator takes a resource away from a pod, and a command here has it ne
   const taken = await cli(["release", shop.resource, "--force", "--reason", "the node is gone", ...alice]);
   expect(taken).toEqual({
     code: 0,
-    stdout: `${shop.resource}: taken away from ${metadata.name} (token 1)\n`,
+    stdout: `${shop.resource}: force-released from ${metadata.name} (token 1)\n`,
     stderr: "",
   });
   const history = async () => (await cli(["history", shop.resource, ...alice])).stdout;

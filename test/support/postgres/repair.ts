@@ -4,5 +4,5 @@ export const printedRepair = ({ stdout, stderr }: { stdout: string; stderr: stri
   commands: [...`${stdout}${stderr}`.matchAll(/(?:^|: run )fenceline guard (install(?: --\S+ \S+)*)/gm)].map(
     ([, args = ""]) => args.split(" "),
   ),
-  sql: /\nOpen\. In psql .*\n\n([^]*?)\n\n(?:WARNING|\S+ is not)/.exec(stdout)?.[1] ?? "",
+  sql: /\nThe guard can be bypassed\. .* psql:\n\n([^]*?)\n\n(?:WARNING|\S+ is not)/.exec(stdout)?.[1] ?? "",
 });

@@ -21,7 +21,7 @@ const exec = (flags: readonly string[] = [], server = coordinator.server, clock:
   return cli(["exec", "--resource", "shop/orders", ...args, "--", "true"], { clock });
 };
 
-/** Ten times as fast as that of the machine. */
+/** Runs ten times faster than the system clock. */
 const fastClock: Clock = {
   wall: () => systemClock.wall(),
   mono: () => monoTime(systemClock.mono() * 10),
@@ -31,8 +31,8 @@ const fastClock: Clock = {
 
 const lines = (text: string) => text.trimEnd().split("\n");
 
-describe("exec without a right", { timeout }, () => {
-  it("busy is 121 and names the holder", async () => {
+describe("exec without a grant", { timeout }, () => {
+  it("exits 121 with the coordinator's reason when the resource is busy", async () => {
     coordinator.on["acquire"] = () => refusal("busy", { holder: "user:abc/other", aheadOnThisReplica: 0 });
     const run = await exec(["--no-wait"]);
     expect(run.code).toBe(121);
@@ -40,7 +40,7 @@ describe("exec without a right", { timeout }, () => {
     expect(coordinator.calls.map((call) => call.verb)).toEqual(["acquire"]);
   });
 
-  it("waits for as long as it was told, and says for whom", async () => {
+  it("waits until the --wait timeout and prints the holder", async () => {
     coordinator.on["acquire"] = async ({ body }) => {
       await new Promise((resolve) => setTimeout(resolve, Number(body["waitMs"])));
       return refusal("busy", { holder: "user:abc/other", aheadOnThisReplica: 0 });
@@ -52,23 +52,23 @@ describe("exec without a right", { timeout }, () => {
   });
 
   it.each(["unauthenticated", "forbidden", "unknown_resource", "tokens_exhausted"] as const)(
-    "%s is 124 and one line",
+    "exits 124 with one line on %s",
     async (code) => {
       coordinator.on["acquire"] = () => refusal(code);
       const run = await exec();
       expect(run.code).toBe(124);
-      expect(run.stderr).toBe(`fenceline: shop/orders: refused (${code}): ${code}, says the test\n`);
+      expect(run.stderr).toBe(`fenceline: shop/orders: rejected (${code}): ${code}, says the test\n`);
     },
   );
 
-  it("an attempt that is lost before it holds is 122", async () => {
+  it("exits 122 when the lease is lost during acquisition", async () => {
     coordinator.on["acquire"] = () => refusal("lost", { reason: "superseded" });
     expect(await exec()).toMatchObject({ code: 122 });
   });
 });
 
-describe("exec that cannot reach anybody", { timeout }, () => {
-  it("a server that is not to be trusted is 123 at once", async () => {
+describe("exec with an unreachable coordinator", { timeout }, () => {
+  it("exits 123 immediately when the server's certificate is not trusted", async () => {
     await writeFile(coordinator.caFile, makeCertificate({ commonName: "another authority" }).cert);
     const run = await exec();
     expect(run.code).toBe(123);
@@ -79,7 +79,7 @@ describe("exec that cannot reach anybody", { timeout }, () => {
     ]);
   });
 
-  it("a server that speaks plain HTTP is 123 at once", async () => {
+  it("exits 123 immediately when the server uses plain HTTP", async () => {
     const plain = createServer((_, response) => response.end("hello"));
     await new Promise<void>((resolve) => plain.listen(0, "127.0.0.1", resolve));
     const { port } = plain.address() as AddressInfo;
@@ -89,7 +89,7 @@ describe("exec that cannot reach anybody", { timeout }, () => {
     plain.close();
   });
 
-  it("a server that is no coordinator is 123 at once", async () => {
+  it("exits 123 immediately when the server is not a coordinator", async () => {
     coordinator.on["acquire"] = () => ({ status: 404, body: { kind: "Status", code: 404 } });
     const run = await exec();
     expect(run.code).toBe(123);
@@ -105,14 +105,14 @@ describe("exec that cannot reach anybody", { timeout }, () => {
     expect(lines(run.stderr).at(-1)).toContain("no lease can be granted: outcome_unknown");
   });
 
-  it("nobody there is 123 after a while, and said at once", async () => {
+  it("reports a refused connection immediately and exits 123 after retrying", async () => {
     const { server } = coordinator;
     await coordinator[Symbol.asyncDispose]();
     coordinator = await startCoordinator();
     const run = await exec([], server, fastClock);
     expect(run.code).toBe(123);
     expect(lines(run.stderr)).toEqual([
-      expect.stringMatching(/not yet: 127\.0\.0\.1:\d+: .*: asking again$/),
+      expect.stringMatching(/not acquired yet: 127\.0\.0\.1:\d+: .*: retrying$/),
       expect.stringMatching(/the coordinator cannot be reached: 127\.0\.0\.1:/),
     ]);
   });

@@ -80,14 +80,14 @@ it("is found by the commands, also by the second start, and leaves nothing", { t
   const explained = fenceline(["why", "shop/orders"], env);
   expect(await explained.ended).toBe(0);
   expect(explained.stdout()).toBe(
-    "Nobody has shop/orders; the last token was 1. Nobody waits for it. Whoever asks next is granted it at once.\n",
+    "shop/orders is not held; the last token was 1. No clients are waiting. It can be granted immediately.\n",
   );
   const past = async (...flags: string[]) => {
     const run = fenceline(["history", "shop/orders", ...flags], env);
     expect(await run.ended).toBe(0);
     return run.stdout();
   };
-  await expect.poll(() => past(), { timeout: 20_000 }).toMatch(/ 1 +\S+Z +\S+Z +0 +gave it back\n$/);
+  await expect.poll(() => past(), { timeout: 20_000 }).toMatch(/ 1 +\S+Z +\S+Z +0 +released\n$/);
   expect(JSON.parse(await past("-o", "json"))).toMatchObject({
     resource: "shop/orders",
     items: [{ token: "1", ended: "Released", by: null }],
@@ -97,7 +97,7 @@ it("is found by the commands, also by the second start, and leaves nothing", { t
   expect(checked.stdout().match(/^ {2}\w.*?(?= {2})/gm)).toEqual(Array.from({ length: 8 }, () => "  ok"));
   const before = fenceline(["doctor", "--pre"], env);
   expect(await before.ended).toBe(2);
-  expect(before.stderr()).toContain("--pre and --as ask a cluster");
+  expect(before.stderr()).toContain("--pre and --as require a cluster");
   expect((await start()).found).toEqual(dev.found);
   const other = fenceline(["dev", "--lease", "60"], env);
   expect(await other.ended).toBe(3);

@@ -37,7 +37,9 @@ test("one owner pays, the next is told what that one left, and people find out",
 
   const next = fenceline(["exec", "--resource", "shop/orders", "--", "true"], { HOME: home });
   expect(await next.ended).toBe(0);
-  expect(next.stderr()).toContain("open effects of owners before: 1: see fenceline effects list shop/orders");
+  expect(next.stderr()).toContain(
+    "unresolved effects from previous holders: 1: see fenceline effects list shop/orders",
+  );
   expect(await dev.pay("3", alice.token)).toMatchObject({ status: 409, code: "stale_fencing_token" });
   expect(upstream.arrived).toHaveLength(2);
 
@@ -51,7 +53,7 @@ test("one owner pays, the next is told what that one left, and people find out",
     code: 1,
     stderr: expect.stringContaining("is succeeded, not unknown"),
   });
-  expect((await effects("list")).stdout).toContain("nothing is open");
+  expect((await effects("list")).stdout).toContain("no unresolved effects");
   // A grant makes the controller check the boundary now.
   await (await dev.acquire()).release();
   await expect
@@ -92,7 +94,7 @@ test("a task whose payment nobody knows the end of has not succeeded, and goes o
   expect(await dev.pay("7", token)).toMatchObject({ code: "effect_unknown" });
   await writeFile(go, "");
   expect(await first.ended).toBe(124);
-  expect(first.stderr()).toContain("ended well, and the task is NeedsReconciliation (EffectUnknown)");
+  expect(first.stderr()).toContain("exited 0, but the task is NeedsReconciliation (EffectUnknown)");
 
   const tasks = (...words: string[]) => cli(["tasks", ...words], { env: { HOME: home } });
   const { stdout } = await tasks("show", "shop/orders");
@@ -112,7 +114,7 @@ or:   fenceline effects reconcile shop/orders 'POST:charges/7' --outcome rejecte
 `);
   expect(await effects("list", "orders")).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining("orders is no resource: write namespace/name"),
+    stderr: expect.stringContaining("orders is not a valid resource name: use namespace/name"),
   });
 
   const second = exec("echo works");

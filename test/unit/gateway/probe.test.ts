@@ -212,7 +212,7 @@ describe("by hand", () => {
     const leaving = new AbortController();
     const paying = gateway.ask("POST", "/payments", { signal: leaving.signal }).catch(() => undefined);
     await vi.waitUntil(() => upstream.arrived.length === 1);
-    expect((await operator(gateway)).stdout).toContain("is sent: on its way");
+    expect((await operator(gateway)).stdout).toContain("is sent: in flight");
     expect(looks()).toEqual([]);
     leaving.abort();
     await paying;
