@@ -8,6 +8,8 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { helm, installed, release, upgrade } from "../../support/e2e/installation.ts";
 import { startReachable } from "../../support/e2e/shop.ts";
 import { fencedDatabase } from "../../support/postgres/world.ts";
+import { operatorKubeconfig } from "../../support/fenceline/operator.ts";
+import { cli } from "../../unit/cli/in-process.ts";
 import { fenceline } from "../../unit/cli/fenceline.ts";
 
 const lab = sharedNodes();
@@ -211,6 +213,15 @@ test("a payment that a pod sends twice is made once, and one under an old token 
     ]);
     expect((await runRestartingPod(namespace)).trim().split("\n")).toEqual(["lost", "3"]);
     expect(await payWithExec(namespace)).toMatchObject({ code: 0, stdout: "4\n" });
+    // An operator reads the ledger with only a kubeconfig.
+    const alice = ["-n", namespace, "--kubeconfig", await operatorKubeconfig(lab, "alice", namespace)];
+    const effects = (...words: string[]) => cli(["effects", ...words, ...alice]);
+    expect(await effects("list", "--all")).toMatchObject({
+      stdout: expect.stringMatching(/POST:charges\/4711 +succeeded/),
+      stderr: expect.stringContaining("only Gateway"),
+    });
+    expect((await effects("show", "payments", "POST:charges/4711")).stdout).toContain('"status":201');
+    expect((await effects("list", "typo")).stderr).toContain("is not a FencedResource of type Gateway");
     // Its guard was seen to refuse.
     const proven = "--for=jsonpath={.status.guarantee}=Idempotent";
     await lab.kubectl(["wait", "fr/payments", "-n", namespace, proven, "--timeout=60s"]);
