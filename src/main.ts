@@ -44,7 +44,7 @@ const apiServerOf = (
     return { from: "file", path: kubeconfig.file, context: kubeconfig.context, env };
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = env;
   if (host !== undefined && port !== undefined) return { from: "cluster", host, port };
-  throw new Error("not in a pod: name the API server by kubeconfig.file in the configuration");
+  throw new Error("not running in a pod: set kubeconfig.file in the configuration");
 };
 
 const processMetrics = async () =>

@@ -34,7 +34,7 @@ export const makeBoundaries = (drivers: Drivers): Boundaries => ({
       return {
         kind: "unready",
         reason: "BoundaryNotSupported",
-        message: `this version has no boundary of type ${type}: upgrade Fenceline, or choose a type that it has`,
+        message: `this version does not support boundary type ${type}: upgrade Fenceline, or choose a supported type`,
       };
     const reached = await driver(resource, options);
     if (reached.kind === "unready") return reached;

@@ -33,19 +33,25 @@ const ended = (end: SendEnd, from = sent()): Effect<string> => {
 const unknown = ended("unknown");
 
 describe("a request to send an effect", () => {
-  const compensated = decide(unknown, { state: "compensated", by: "ops", reason: "paid back" });
+  const compensated = decide(unknown, { state: "compensated", by: "ops", reason: "refunded" });
   test.each<[string, Effect<string> | undefined, Partial<SendRequest>, string, string?]>([
     ["never seen", undefined, {}, "send", "key-1"],
     ["intended", { state: "intended", digest: "d", sends: [] }, {}, "send", "key-1"],
-    ["on its way", sent(), {}, "sent"],
-    ["never left", ended("undone"), {}, "send", "key-1"],
+    ["in flight", sent(), {}, "sent"],
+    ["not processed", ended("undone"), {}, "send", "key-1"],
     ["done", ended("succeeded"), { again: true, remembered: true }, "succeeded"],
     ["rejected", ended("rejected"), {}, "rejected"],
-    ["rejected, by stated intent", ended("rejected"), { again: true }, "send", "key-2"],
-    ["nobody knows", unknown, { again: true }, "unknown"],
-    ["nobody knows, but the other side remembers", unknown, { remembered: true }, "send", "key-1"],
-    ["paid back", compensated, { again: true, remembered: true }, "compensated"],
-    ["something else under the same name", ended("succeeded"), { digest: "other" }, "reused"],
+    ["rejected, with an explicit resend", ended("rejected"), { again: true }, "send", "key-2"],
+    ["outcome unknown", unknown, { again: true }, "unknown"],
+    [
+      "outcome unknown, and the provider still honors the key",
+      unknown,
+      { remembered: true },
+      "send",
+      "key-1",
+    ],
+    ["refunded", compensated, { again: true, remembered: true }, "compensated"],
+    ["a different request under the same name", ended("succeeded"), { digest: "other" }, "reused"],
   ])("%s", (_, effect, more, outcome, key) => {
     expect(askToSend(effect, { ...ask, ...more })).toMatchObject(
       key === undefined ? { outcome } : { outcome, key },
@@ -141,8 +147,11 @@ test("an effect executes at most once despite retries, crashes, reconciliations 
           if (asked.outcome !== "send") continue;
           const { state } = effect ?? { state: "intended" };
           const isNew = !requests.some(({ key }) => key === asked.key);
-          must(state !== "unknown" || remembered, "unknown is sent again only while it is remembered");
-          must(!isNew || requests.length === 0 || one.again, "a new key only on purpose");
+          must(
+            state !== "unknown" || remembered,
+            "an unknown effect is resent only while its key is honored",
+          );
+          must(!isNew || requests.length === 0 || one.again, "a new key requires an explicit resend");
           sendsFrom.add(`${state}, ${isNew ? "new" : "same"} key`);
           requests.push({ key: asked.key, isLost: false });
           ({ effect } = asked);
@@ -161,14 +170,20 @@ test("an effect executes at most once despite retries, crashes, reconciliations 
           const { state, decision } = effect;
           effect = endSend(effect, one.send, end, end) ?? effect;
           const isKept = effect.state === state && effect.decision === decision;
-          must(decision === undefined || isKept, "a late answer changes no decision");
+          must(decision === undefined || isKept, "a late response does not change a correct reconciliation");
         }
         if (effect !== undefined) states.add(effect.state);
       }
       const { state } = effect ?? { state: "intended" };
-      must(other.acts <= 1, "once");
-      must(other.acts === 1 || (state !== "succeeded" && state !== "compensated"), "done is what was done");
-      must(other.acts === 0 || (state !== "intended" && state !== "rejected"), "undone is what was not");
+      must(other.acts <= 1, "executed at most once");
+      must(
+        other.acts === 1 || (state !== "succeeded" && state !== "compensated"),
+        "a succeeded or compensated effect was executed",
+      );
+      must(
+        other.acts === 0 || (state !== "intended" && state !== "rejected"),
+        "an intended or rejected effect was not executed",
+      );
       expect([...broken]).toEqual([]);
     }),
     { seed: 17, numRuns: 10_000 },

@@ -16,9 +16,9 @@ describe("a leader election candidate", () => {
   const seen = sight(undefined, held, 15, at(1000));
 
   it.each([
-    ["creates a Lease that is not there", undefined, undefined, 0, "create"],
-    ["waits for the term of a holder whose Lease vanished", undefined, seen, 15_999, "wait"],
-    ["creates it after that term", undefined, seen, 16_000, "create"],
+    ["creates a missing Lease", undefined, undefined, 0, "create"],
+    ["waits for a deleted Lease to expire", undefined, seen, 15_999, "wait"],
+    ["recreates a deleted Lease after it would have expired", undefined, seen, 16_000, "create"],
     [
       "leaves a Lease alone that is being deleted",
       { ...held, terminating: true, holder: "" },
@@ -28,9 +28,9 @@ describe("a leader election candidate", () => {
     ],
     ["takes a Lease without a holder", { ...held, holder: undefined }, undefined, 0, "take"],
     ["takes a Lease with an empty holder", { ...held, holder: "" }, undefined, 0, "take"],
-    ["waits while a holder's term lasts", held, seen, 15_999, "wait"],
-    ["takes over at the end of an unchanged term", held, seen, 16_000, "take"],
-    ["renews what is its own", { ...held, holder: "me" }, undefined, 0, "renew"],
+    ["waits while the leader's lease is valid", held, seen, 15_999, "wait"],
+    ["takes over an expired Lease", held, seen, 16_000, "take"],
+    ["renews its own Lease", { ...held, holder: "me" }, undefined, 0, "renew"],
   ] as const)("%s", (_name, ballot, sighting, now, move) => {
     expect(nextStep(ballot, "me", sighting, at(now))).toBe(move);
   });

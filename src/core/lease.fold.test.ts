@@ -102,9 +102,12 @@ const makeStage = () => {
   /** Applies a change computed from `read`, if that version is still current. */
   const write = (read: LeaseView, change: LeaseChange): boolean => {
     if (lease?.uid !== read.uid || lease.resourceVersion !== read.resourceVersion) return false;
-    must(change.renewTime !== lease.renewTime, "each write has another time");
-    must(change.ended.length <= endedKept, "at most eight are remembered");
-    must(new Set(change.ended.map(({ holder }) => holder)).size === change.ended.length, "each once");
+    must(change.renewTime !== lease.renewTime, "each write changes renewTime");
+    must(change.ended.length <= endedKept, "at most eight ended attempts are kept");
+    must(
+      new Set(change.ended.map(({ holder }) => holder)).size === change.ended.length,
+      "ended attempts are unique",
+    );
     lease = { ...lease, ...change, resourceVersion: String(++version) };
     return true;
   };
@@ -123,7 +126,7 @@ const makeStage = () => {
       if (write(read, renewed(read, 15, time())))
         must(
           grants.some((grant) => grant.holder === me && grant.token === grantedToken(read)),
-          "a repeat answers a grant",
+          "a repeated acquire returns an existing grant",
         );
       return;
     }
@@ -132,7 +135,7 @@ const makeStage = () => {
     const block = next.kind === "spend" ? next : reserve(4n, next.atLeast);
     must(
       next.kind === "spend" || !regressedBlock(read, (block.token - 1n) as Token),
-      "no block from the past",
+      "a reserved block never regresses",
     );
     if (!write(read, grant(read, me, block, 15, time(), undefined))) return;
     must(
@@ -150,9 +153,12 @@ const makeStage = () => {
     const change = kind === "renew" ? renewed(read, 15, time()) : released(read, time());
     const before = lease;
     if (!write(read, change) || before === undefined) return;
-    must(before.holder === me && grantedToken(before) === token, "I5, I6: only who holds by this token");
+    must(
+      before.holder === me && grantedToken(before) === token,
+      "I5, I6: only the token's holder renews or releases",
+    );
     must(lease?.credit?.token === token, "the token stays");
-    must(kind === "renew" || lease?.holder === undefined, "a release frees");
+    must(kind === "renew" || lease?.holder === undefined, "a release clears the holder");
   };
 
   const run = (command: Command) => {

@@ -40,12 +40,12 @@ describe("the expiry timer of a Lease", () => {
     ["another holder", { holder: "pod:b/1" }, 4, false],
     ["no holder", { holder: undefined }, 4, false],
     ["another token", { credit: { uid: "l1", token: 42n as Token, ceiling: 64n as Token } }, 4, false],
-    ["void credit", { credit: undefined }, 4, false],
+    ["no token range", { credit: undefined }, 4, false],
     ["a re-created Lease", { uid: "l2" }, 4, false],
     ["a forced loss", { unclean: true }, 4, false],
   ];
   for (const [name, over, epoch, stands] of rows)
-    it(`${name}: ${stands ? "goes on" : "begins anew"}`, () => {
+    it(`${name}: ${stands ? "continues" : "restarts"}`, () => {
       expect(observe(seen, view(over), epoch, at(9_000)).since).toBe(stands ? 1_000 : 9_000);
     });
 

@@ -55,7 +55,7 @@ const ended = (
 });
 const decided = (choice: TaskChoice): TaskMessage => ({
   kind: "decided",
-  decision: { by: "ann", reason: "she looked" },
+  decision: { by: "ann", reason: "verified manually" },
   choice,
 });
 const retry = decided({ action: "retry", fromStart: false });
@@ -86,36 +86,36 @@ describe("each message in each state", () => {
   const messages: Record<string, (task: Task) => TaskMessage> = {
     "planned again": () => planned("job-5"),
     "planned, another": () => planned("job-6"),
-    "its Job is refused": () => ({
+    "its Job is rejected": () => ({
       kind: "blocked",
       id: "job-5",
       why: { reason: "JobRefused", message: "quota" },
     }),
-    "its end cannot be judged": ({ generation }) => ({
+    "its outcome cannot be determined": ({ generation }) => ({
       kind: "blocked",
       id: "job-5",
       token: generation,
       why: { reason: "BoundaryUnreachable", message: "no answer" },
     }),
-    "its Job is made after all": () => ({ kind: "blocked", id: "job-5", why: undefined }),
+    "its Job is no longer blocked": () => ({ kind: "blocked", id: "job-5", why: undefined }),
     "begun, higher token": () => begun(6),
     "begun, higher token, works at once": () => begun(6, { working: true }),
-    "begun, an effect unknown": () => begun(6, { openEffects: 1 }),
+    "begun, with an unknown effect": () => begun(6, { openEffects: 1 }),
     "begun, as a new run": () => begun(6, { newRun: true }),
     "begun, as a new run, by a late pod": () => begun(6, { newRun: true, id: "job-5" }),
     "begun again": () => begun(5),
     "begun, lower token": () => begun(4),
     working: () => ({ kind: "working", token: token(5) }),
     checkpoint: () => checkpoint(5, 2),
-    "checkpoint, right lost": () => checkpoint(5, 2, false),
+    "checkpoint, lease lost": () => checkpoint(5, 2, false),
     succeeded: (task) => ended(of(task), "Succeeded"),
     "failed, more tries": (task) => ended(of(task), "Failed"),
     "failed, last try": (task) => ended(of(task), "Failed", { maxAttempts: 1 }),
     moved: (task) => ended(of(task), "Moved"),
-    "ended, nobody saw how": (task) => ended(of(task), "Unknown"),
-    "succeeded, an effect unknown": (task) => ended(of(task), "Succeeded", { openEffects: 1 }),
-    "says that it succeeded, right lost": () => ended(5, "Succeeded", said(5, false)),
-    "says that it moved, right lost": () => ended(5, "Moved", said(5, false)),
+    "ended, outcome unknown": (task) => ended(of(task), "Unknown"),
+    "succeeded, with an unknown effect": (task) => ended(of(task), "Succeeded", { openEffects: 1 }),
+    "reports that it succeeded, lease lost": () => ended(5, "Succeeded", said(5, false)),
+    "reports that it moved, lease lost": () => ended(5, "Moved", said(5, false)),
     cancel: () => cancel,
     retry: () => retry,
     reconcile: () => decided({ action: "reconcile", outcome: "Succeeded" }),
@@ -125,27 +125,27 @@ describe("each message in each state", () => {
     //                                      Pending      Leased       Running      Succeeded    Failed       NeedsReconciliation
     ["planned again", "unchanged", "unchanged", "unchanged", "refused", "refused", "refused"],
     ["planned, another", "refused", "refused", "refused", "refused", "refused", "refused"],
-    ["its Job is refused", "Pending", "refused", "refused", "refused", "refused", "refused"],
-    ["its end cannot be judged", "refused", "Leased", "Running", "refused", "refused", "refused"],
-    ["its Job is made after all", "unchanged", "refused", "refused", "refused", "refused", "refused"],
+    ["its Job is rejected", "Pending", "refused", "refused", "refused", "refused", "refused"],
+    ["its outcome cannot be determined", "refused", "Leased", "Running", "refused", "refused", "refused"],
+    ["its Job is no longer blocked", "unchanged", "refused", "refused", "refused", "refused", "refused"],
     ["begun, higher token", "Leased", "Leased", "Leased", "refused", "refused", "refused"],
     ["begun, higher token, works at once", "Running", "Running", "Running", "refused", "refused", "refused"],
-    ["begun, an effect unknown", NeedsR, NeedsR, NeedsR, "refused", "refused", "refused"],
+    ["begun, with an unknown effect", NeedsR, NeedsR, NeedsR, "refused", "refused", "refused"],
     ["begun, as a new run", "Leased", "Leased", "Leased", "Leased", "Leased", "refused"],
     ["begun, as a new run, by a late pod", "Leased", "Leased", "Leased", "refused", "refused", "refused"],
     ["begun again", "Leased", "unchanged", "unchanged", "refused", "refused", "refused"],
     ["begun, lower token", "Leased", "stale", "stale", "stale", "stale", "stale"],
     ["working", "refused", "Running", "unchanged", "refused", "refused", "refused"],
     ["checkpoint", "refused", "Running", "Running", "stale", "stale", "stale"],
-    ["checkpoint, right lost", "refused", "stale", "stale", "stale", "stale", "stale"],
+    ["checkpoint, lease lost", "refused", "stale", "stale", "stale", "stale", "stale"],
     ["succeeded", "Pending", "Succeeded", "Succeeded", "unchanged", "unchanged", "unchanged"],
     ["failed, more tries", "Pending", "Pending", "Pending", "unchanged", "unchanged", "unchanged"],
     ["failed, last try", "Failed", "Failed", "Failed", "unchanged", "unchanged", "unchanged"],
     ["moved", "Pending", "Pending", "Pending", "unchanged", "unchanged", "unchanged"],
-    ["ended, nobody saw how", "Pending", NeedsR, NeedsR, "unchanged", "unchanged", "unchanged"],
-    ["succeeded, an effect unknown", NeedsR, NeedsR, NeedsR, "unchanged", "unchanged", "unchanged"],
-    ["says that it succeeded, right lost", "refused", "stale", "stale", "unchanged", "stale", "stale"],
-    ["says that it moved, right lost", "refused", "Pending", "Pending", "stale", "stale", "stale"],
+    ["ended, outcome unknown", "Pending", NeedsR, NeedsR, "unchanged", "unchanged", "unchanged"],
+    ["succeeded, with an unknown effect", NeedsR, NeedsR, NeedsR, "unchanged", "unchanged", "unchanged"],
+    ["reports that it succeeded, lease lost", "refused", "stale", "stale", "unchanged", "stale", "stale"],
+    ["reports that it moved, lease lost", "refused", "Pending", "Pending", "stale", "stale", "stale"],
     ["cancel", "Failed", "Failed", "Failed", "refused", "refused", "refused"],
     ["retry", "refused", "refused", "refused", "Pending", "Pending", "Pending"],
     ["reconcile", "refused", "refused", "refused", "refused", "refused", "Succeeded"],
@@ -303,15 +303,18 @@ test("in any message order, at most one attempt is current and final states pers
 
         const isAsked = message.kind === "decided" || (message.kind === "begun" && message.newRun);
         const isAnew = isAsked && hasEnded(before);
-        must(isAnew || !hasEnded(before) || task.state === before.state, "an end stays until somebody asks");
+        must(
+          isAnew || !hasEnded(before) || task.state === before.state,
+          "a final state persists until an operator action or a new run",
+        );
 
         const isOld = "token" in message && message.token !== undefined && message.token < before.generation;
         const isLate = isOld || result.outcome === "stale";
-        must(!isLate || differsInCounts(before, task), "what comes late changes counts alone");
+        must(!isLate || differsInCounts(before, task), "a stale message changes only rejection counters");
 
         const open = task.attempts.filter(({ held, end }) => held !== undefined && end === undefined);
         const current = isWorking(task) ? task.generation : open[0]?.held?.token;
-        must(open.length <= 1 && open[0]?.held?.token === current, "one attempt counts");
+        must(open.length <= 1 && open[0]?.held?.token === current, "at most one attempt is current");
         must(task.generation >= before.generation, "the generation never falls");
         must(task.attempts.length <= attemptsKept, "few attempts are kept");
 
@@ -347,7 +350,7 @@ describe("success reported by an attempt whose lease expired", () => {
 
   test.each<[string, ...TaskMessage[]]>([
     ["cancelled it", cancel],
-    ["had to look", begun(7), ended(7, "Moved", { openEffects: 1 })],
+    ["reviewed an unknown effect", begun(7), ended(7, "Moved", { openEffects: 1 })],
   ])(
     "is rejected after an operator %s and retried the task, without affecting later attempts",
     (_name, ...messages) => {

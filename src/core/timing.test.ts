@@ -7,7 +7,7 @@ describe("lease timing validation", () => {
     [15, 5, undefined],
     [3, 1, undefined],
     [3600, 1200, undefined],
-    [15, 6, /no room for two lost renewals in 15 s: give at most 5/],
+    [15, 6, /no room for two lost renewals in 15 s: set it to at most 5/],
   ];
   for (const [durationSeconds, renewIntervalSeconds, problem] of cases)
     it(`${durationSeconds} s with a renewal every ${renewIntervalSeconds} s: ${problem ?? "fine"}`, () => {

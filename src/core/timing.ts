@@ -14,7 +14,7 @@ export const defaultRenewInterval = (durationSeconds: number): number => Math.fl
  */
 export const timingProblem = ({ durationSeconds, renewIntervalSeconds }: Timings): string | undefined => {
   if (3 * renewIntervalSeconds > durationSeconds)
-    return `lease.renewIntervalSeconds ${renewIntervalSeconds} leaves no room for two lost renewals in ${durationSeconds} s: give at most ${defaultRenewInterval(durationSeconds)}`;
+    return `lease.renewIntervalSeconds ${renewIntervalSeconds} leaves no room for two lost renewals in ${durationSeconds} s: set it to at most ${defaultRenewInterval(durationSeconds)}`;
   return undefined;
 };
 

@@ -52,7 +52,7 @@ const authorizeBy =
       return (await auth.authorize(who, verb, resource)) ?? { user: who.user.username };
     } catch (error) {
       if (!(error instanceof KubeError)) throw error;
-      return problem("store_unavailable", `the API server does not answer: ${error.message}`, {
+      return problem("store_unavailable", `the API server is unavailable: ${error.message}`, {
         retryAfterMs: 1000,
       });
     }
@@ -104,7 +104,7 @@ const watchLedger = (
   { clock, log }: GatewayBase,
   ended: AbortSignal,
 ): (() => string | undefined) => {
-  let fault: string | undefined = "the ledger was not asked yet";
+  let fault: string | undefined = "the ledger has not been checked yet";
   const reach = async (): Promise<void> => {
     while (fault !== undefined && !ended.aborted)
       try {
@@ -113,7 +113,7 @@ const watchLedger = (
         fault = undefined;
       } catch (error) {
         const said = messageOf(error instanceof OutcomeUnknown ? error.cause : error);
-        if (said !== fault) log.error({ error: said }, "the ledger cannot be used");
+        if (said !== fault) log.error({ error: said }, "ledger readiness check failed");
         fault = said;
         await clock.sleep(reachAgainMs, ended).catch(() => undefined);
       }
@@ -218,7 +218,7 @@ export const serveGateway = async (
     await Promise.all([api.close(), ops.close()]);
   });
   lifecycle.onStop("connections", bounds.restMs, async () => {
-    watches.abort(new Error("the process is ending"));
+    watches.abort(new Error("the process is shutting down"));
     await running;
     await gateway.close();
   });

@@ -274,7 +274,7 @@ const campaign = (
   }).run(candidacy.signal);
   const preserving = certificates.preserve(events, candidacy.signal);
   return async () => {
-    candidacy.abort(new Error("the process is ending"));
+    candidacy.abort(new Error("the process is shutting down"));
     await Promise.all([ended, preserving]);
   };
 };
@@ -286,7 +286,7 @@ const startWatches = (watches: Watches) => {
   return {
     synced: () => Promise.all(all.map((watch) => watch.synced())),
     async end() {
-      watching.abort(new Error("the process is ending"));
+      watching.abort(new Error("the process is shutting down"));
       await Promise.all(running);
     },
   };

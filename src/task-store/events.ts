@@ -21,17 +21,17 @@ const attemptEvents = (
   const who = named(now);
   if (before?.held === undefined && now.held !== undefined) {
     const from = after.checkpoint === undefined ? "" : `, from checkpoint ${after.checkpoint.sequence}`;
-    events.push({ reason: "AttemptStarted", note: `${who} works at it${from}` });
+    events.push({ reason: "AttemptStarted", note: `${who} started${from}` });
   }
   if (before?.end === undefined && now.end?.reason === "JobNameTaken")
     events.push({
       reason: "JobRefused",
-      note: `there is a Job ${now.id} that is not this task's: it stays as it is, and the next attempt gets another name`,
+      note: `Job ${now.id} already exists and does not belong to this task: the next attempt uses another name`,
     });
   else if (before?.end === undefined && now.end?.outcome === "Moved")
     events.push({
       reason: "AttemptMoved",
-      note: `${who} lost its resource, pod or node (${now.end.reason}): this counts as no failure`,
+      note: `${who} lost its resource, pod or node (${now.end.reason}): this does not count as a failure`,
     });
   if (before?.end === undefined && now.end?.outcome === "Failed")
     events.push({ reason: "AttemptFailed", note: `${who} failed (${now.end.reason})` });
@@ -47,7 +47,7 @@ const attemptEvents = (
   if (now.refusals > (before?.refusals ?? 0))
     events.push({
       reason: "StaleAttemptRefused",
-      note: `${who} does not count any more: what it still says of the task is refused`,
+      note: `${who} is no longer the current attempt: its update was rejected`,
     });
   return events;
 };
@@ -55,26 +55,26 @@ const attemptEvents = (
 const endEvents = (before: Task, { state, reason, decision }: Task): TaskEvent[] => {
   const by = decision === undefined ? "" : `by ${decision.by}: ${decision.reason}`;
   if (decision !== undefined && decision.time !== before.decision?.time) {
-    if (decision.action === "retry") return [{ reason: "TaskRetried", note: `begun anew ${by}` }];
+    if (decision.action === "retry") return [{ reason: "TaskRetried", note: `retried ${by}` }];
     if (decision.action === "cancel") return [{ reason: "TaskFailed", note: `cancelled ${by}` }];
     return [
       {
         reason: "Reconciled",
-        note: `decided ${by}: the task has ${state === "Succeeded" ? "succeeded" : "failed"}`,
+        note: `reconciled ${by}: the task has ${state === "Succeeded" ? "succeeded" : "failed"}`,
       },
     ];
   }
   if (state === before.state) return [];
   switch (state) {
     case "Succeeded":
-      return [{ reason: "TaskSucceeded", note: "the work is done" }];
+      return [{ reason: "TaskSucceeded", note: "the task completed" }];
     case "Failed":
-      return [{ reason: "TaskFailed", note: `no further attempt is made (${reason})` }];
+      return [{ reason: "TaskFailed", note: `the task failed and will not be retried (${reason})` }];
     case "NeedsReconciliation":
       return [
         {
           reason: "NeedsReconciliation",
-          note: `somebody must look (${reason}): fenceline tasks show tells more`,
+          note: `the task needs manual reconciliation (${reason}): see fenceline tasks show`,
         },
       ];
     default:

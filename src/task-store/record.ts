@@ -11,7 +11,7 @@ import { formatMicroTime, parseTime } from "../runtime/microtime.ts";
 
 const tokenOf = (text: string): Token => {
   const token = parseToken(text);
-  if (token === undefined) throw new Error(`status: ${text} is no token`);
+  if (token === undefined) throw new Error(`invalid token in the task status: ${text}`);
   return token;
 };
 
@@ -89,11 +89,11 @@ const writeAttempt = ({
 });
 
 const messages: Record<(typeof taskConditionTypes)[number], string> = {
-  Complete: "the work is done, under the newest token",
-  Failed: "no further attempt is made: fenceline tasks retry begins anew",
+  Complete: "the task completed under the latest token",
+  Failed: "the task failed and will not be retried automatically: run fenceline tasks retry",
   NeedsReconciliation: withCode(
     codeOfCondition("NeedsReconciliation"),
-    "nobody knows what became of some of its work: look, then say so with fenceline effects reconcile or fenceline tasks reconcile",
+    "the outcome of some of the task's work is unknown: verify it, then record it with fenceline effects reconcile or fenceline tasks reconcile",
   ),
 };
 

@@ -108,11 +108,11 @@ test("reports a task's lifecycle in its status and events", async () => {
     conditions: [{ type: "Complete", status: "True" }],
   });
   expect(told()).toEqual([
-    "AttemptStarted: import-1 (token 1) works at it",
-    "AttemptMoved: import-1 (token 1) lost its resource, pod or node (Superseded): this counts as no failure",
-    "AttemptStarted: import-2 (token 2) works at it, from checkpoint 7",
-    "StaleAttemptRefused: import-1 (token 1) does not count any more: what it still says of the task is refused",
-    "TaskSucceeded: the work is done",
+    "AttemptStarted: import-1 (token 1) started",
+    "AttemptMoved: import-1 (token 1) lost its resource, pod or node (Superseded): this does not count as a failure",
+    "AttemptStarted: import-2 (token 2) started, from checkpoint 7",
+    "StaleAttemptRefused: import-1 (token 1) is no longer the current attempt: its update was rejected",
+    "TaskSucceeded: the task completed",
   ]);
   expect(await count("taskRefusalsTotal")).toBe(1);
   expect(await count("taskResultsTotal")).toBe(1);
@@ -169,8 +169,8 @@ test("a cleanup based on a stale read does not overwrite a success", async () =>
 });
 
 test.each([
-  ["applied, its answer lost", answerLost],
-  ["lost on its way", requestLost],
+  ["applied without a response", answerLost],
+  ["lost in transit", requestLost],
 ])("a write that is %s takes effect once and emits one event", async (_, fault) => {
   const { api, tasks, status, told } = await start();
   await tasks.send(ref, begun(1n));
@@ -183,7 +183,7 @@ test.each([
   expect(await tasks.send(ref, ended(1n, "Succeeded"))).toMatchObject({ outcome: "stale" });
   expect(await status()).toMatchObject({ refusals: 1 });
   expect(told().filter((event) => event.startsWith("TaskRetried"))).toEqual([
-    "TaskRetried: begun anew by ann: the disk is larger now",
+    "TaskRetried: retried by ann: the disk is larger now",
   ]);
 });
 

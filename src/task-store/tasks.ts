@@ -67,7 +67,7 @@ export const makeTasks = ({ client, clock, events, metrics, resources, log }: Ta
     } catch (error) {
       log.warn(
         { task: `${namespace}/${name}`, error: errorOf(error) },
-        "the effects of a task are not counted",
+        "failed to count the task's side effects",
       );
     }
   };
@@ -128,7 +128,7 @@ export const makeTasks = ({ client, clock, events, metrics, resources, log }: Ta
             return { outcome: "unavailable", message: written.message };
         }
       }
-      return { outcome: "unavailable", message: `changed by others ${mostTries} times meanwhile: ${why}` };
+      return { outcome: "unavailable", message: `the status update failed after ${mostTries} tries: ${why}` };
     },
   };
 };

@@ -23,7 +23,7 @@ export const centralLogin =
   ): (() => Promise<CentralLogin>) =>
   async () => {
     try {
-      if (database === undefined) return { ok: false, message: "this installation names no database" };
+      if (database === undefined) return { ok: false, message: "no database is configured" };
       if ("secret" in database) {
         const found = await readCredential(client, namespace, namespace, database.secret);
         return found.kind === "read" ? { ok: true, ...found.login } : { ok: false, message: found.message };
@@ -38,7 +38,7 @@ export const centralLogin =
       return { ok: true, url, ca, certificate };
     } catch (error) {
       const why = messageOf(error).split("\n")[0];
-      return { ok: false, message: `cannot read where the database is: ${why}` };
+      return { ok: false, message: `cannot read the database connection settings: ${why}` };
     }
   };
 

@@ -34,7 +34,7 @@ export const sequenceState = (sequence: FencedSequence | undefined, resource: Re
   if (spec.resource !== resource)
     return {
       state: "unavailable",
-      message: `FencedSequence ${metadata.name} should be the one of ${resource}, but says ${spec.resource}`,
+      message: `FencedSequence ${metadata.name} has spec.resource ${spec.resource}, expected ${resource}`,
     };
   if (status === undefined) return { state: "unopened" };
   const { issuer, sealed } = status;

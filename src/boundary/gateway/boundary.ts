@@ -42,7 +42,11 @@ export const makeGatewayDriver = ({
       through = await database.where();
     } catch (error) {
       if (!(error instanceof DatabaseError)) throw error;
-      return { kind: "unready", reason: "BoundaryUnreachable", message: `the ledger: ${error.message}` };
+      return {
+        kind: "unready",
+        reason: "BoundaryUnreachable",
+        message: `cannot reach the ledger: ${error.message}`,
+      };
     }
     const install: Boundary["install"] = async (signal) => {
       try {
@@ -69,14 +73,15 @@ export const makeGatewayDriver = ({
     const verify: Boundary["verify"] = async (signal) => {
       const marks = await boundary.marks(signal);
       if (marks.outcome === "unknown") return marks;
-      if (marks.outcome !== "ok") return { outcome: "open", message: `the ledger does not know ${resource}` };
+      if (marks.outcome !== "ok")
+        return { outcome: "open", message: `${resource} is not registered in the ledger` };
       const older =
         marks.granted === noToken
           ? undefined
           : await boundary.advance((marks.granted - 1n) as Token, "nobody/0", signal);
       if (older?.outcome === "unknown") return older;
       if (older !== undefined && older.outcome !== "refused" && older.outcome !== "closed")
-        return { outcome: "open", message: "the ledger takes an older token" };
+        return { outcome: "open", message: "the ledger accepted a stale token" };
       // Not Fenced, because a request in flight to the provider cannot be recalled.
       return { outcome: "proven", guarantee: "Idempotent" };
     };

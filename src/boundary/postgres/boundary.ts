@@ -81,8 +81,8 @@ const unmoved = (blockers: readonly Blocker[]): string =>
     .filter(({ ended }) => !ended)
     .map(({ pid, prepared }) =>
       pid === 0
-        ? `the prepared transaction ${prepared ?? "of somebody"}`
-        : `session ${pid}, which only a superuser may end`,
+        ? `the prepared transaction ${prepared ?? "(name unknown)"}`
+        : `session ${pid}, which only a superuser can terminate`,
     )
     .join(", ");
 
@@ -132,7 +132,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
       const outcome = outcomeOf(error);
       const who = unmoved(left);
       if (outcome.outcome === "unknown" && who !== "")
-        return { outcome: "unknown", message: `${outcome.message}; held up by ${who}` };
+        return { outcome: "unknown", message: `${outcome.message}; blocked by ${who}` };
       return outcome;
     } finally {
       done.abort();
@@ -161,19 +161,19 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
         });
         return { outcome: "ok" };
       } catch (error) {
-        if (signal?.aborted) return { outcome: "unknown", message: "given up" };
+        if (signal?.aborted) return { outcome: "unknown", message: "the request was aborted" };
         if (!isBusy(error)) return outcomeOf(error);
       }
       let give: () => void;
       try {
         give = await waiting.take(signal);
       } catch {
-        return { outcome: "unknown", message: "given up" };
+        return { outcome: "unknown", message: "the request was aborted" };
       }
       try {
         return await wait(token, holder, begun + elapsed(begun, clock.mono()) - quickMs, signal);
       } catch (error) {
-        if (signal?.aborted) return { outcome: "unknown", message: "given up" };
+        if (signal?.aborted) return { outcome: "unknown", message: "the request was aborted" };
         throw error;
       } finally {
         give();
@@ -194,7 +194,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
         };
       } catch (error) {
         if (!(error instanceof DatabaseError)) {
-          if (signal?.aborted) return { outcome: "unknown", message: "given up" };
+          if (signal?.aborted) return { outcome: "unknown", message: "the request was aborted" };
           throw error;
         }
         // Distinguish a missing guard from an outage: it has to be installed.
@@ -210,10 +210,10 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
         const id = closing === unissued ? undefined : closing;
         const [row] = await database.run(reopen(resource, token, holder, id, issuer), { signal });
         if (row?.opened === true) return { outcome: "ok" };
-        return { outcome: "unknown", message: "it is open, or closed by another id: look again" };
+        return { outcome: "unknown", message: "the boundary is already open or has a new closing id" };
       } catch (error) {
         if (signal?.aborted && !(error instanceof DatabaseError))
-          return { outcome: "unknown", message: "given up" };
+          return { outcome: "unknown", message: "the request was aborted" };
         return outcomeOf(error);
       }
     },

@@ -72,7 +72,7 @@ export const guardTables = async (
     if ((await database.run(tableExists(table), { signal }))[0]?.exists !== true)
       throw new DatabaseError(
         "refused",
-        `${database.where}: there is no table ${tableText(table)}: create it first, or correct its name`,
+        `${database.where}: table ${tableText(table)} does not exist: create it first, or correct its name`,
       );
   for (const table of tables) {
     await database.run(guardTable(table, resource), options);
@@ -87,12 +87,12 @@ export const installGuard = async (
   { resource, issuer, ...wanted }: Wanted & { resource: string; issuer: string },
   signal?: AbortSignal,
 ): Promise<Installed> => {
-  let doing = "the schema fenceline";
+  let doing = "installing schema fenceline";
   try {
     await migrate(database);
-    doing = `the guard of ${resource}`;
+    doing = `guarding the tables of ${resource}`;
     await guardTables(database, resource, wanted, undefined, signal);
-    doing = `role fenceline_issuer for ${issuer}`;
+    doing = `granting role fenceline_issuer to ${issuer}`;
     const [found] = await database.run(isIssuer(issuer), { signal });
     if (found?.issuer !== true) await database.run(grantIssuer(issuer), { signal });
     return { outcome: "ok" };

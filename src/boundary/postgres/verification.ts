@@ -20,7 +20,7 @@ export const repairOf = (
 ): string =>
   // The table's own triggers or policies need a privilege that the probe role lacks.
   [missing, stale, current].includes("42501") && !bypasses.some(({ kind }) => kind === "probe")
-    ? "-- grant fenceline_prober what the table's triggers and policies ask for, or make their functions security definer"
+    ? "-- grant fenceline_prober the privileges that the table's triggers and policies need, or make their functions security definer"
     : sql`select fenceline.guard(${relation}, ${resource})`;
 
 /** A guard's configuration and bypasses. */
@@ -81,12 +81,12 @@ const tryTables = async (
 
 const opener = (resource: string, issuer: string | null): Bypass => ({
   kind: "closed",
-  door: `${resource} is closed: the database was restarted, restored or replaced, and every token is refused until it is opened`,
+  door: `${resource} is closed: the database was restarted, restored or replaced, and every token is rejected until it is reopened`,
   state: "warning",
   closeWith:
     issuer === null
       ? sql`update fenceline.mark set home = null where issuer is null and resource = ${resource}`
-      : "-- the controller opens it within seconds: see that it runs and reaches this database",
+      : "-- the controller reopens it within seconds: check that the controller is running and can reach this database",
 });
 
 /**
@@ -120,22 +120,22 @@ export const verifyGuard = async (
 ): Promise<Verification> => {
   try {
     const seen = await look(database, resource, wanted.tables, signal);
-    if (seen === undefined) return open("the guard is gone", "run fenceline guard install");
+    if (seen === undefined) return open("the guard is not installed", "run fenceline guard install");
     const { bypasses, mode, advance, granted } = seen;
     if (mode !== wanted.mode || advance !== wanted.advance)
       return open(
-        `the guard works as ${mode}, ${advance}`,
+        `the guard is configured as ${mode}, ${advance}`,
         `select fenceline.configure('${resource}', '${wanted.mode}', '${wanted.advance}')`,
       );
     const [first, ...others] = bypasses.filter(({ state }) => state === "open");
     if (first !== undefined) return open(first.door, first.closeWith, others.length);
     // Probe last, so that bypasses are reported even while a table is locked.
     const { closed, probed } = await tryTables(database, resource, granted, signal);
-    if (closed) return { outcome: "unknown", message: "it is closed, and about to be opened" };
+    if (closed) return { outcome: "unknown", message: "the boundary is closed and about to be reopened" };
     const weak = probed.find(({ proven }) => !proven);
     if (weak === undefined) return { outcome: "proven" };
     return open(
-      `${weak.relation} answered the probe with ${weak.missing}, ${weak.stale} and ${weak.current}`,
+      `${weak.relation} failed the probe with SQLSTATEs ${weak.missing}, ${weak.stale} and ${weak.current}`,
       repairOf(weak, resource, bypasses),
     );
   } catch (error) {

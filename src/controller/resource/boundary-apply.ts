@@ -33,25 +33,29 @@ const reserveAbove = async (
   signal: AbortSignal,
 ): Promise<TokenBlock> => {
   const reserved = await store.reserve(keyOf(resource), resource.reserve, mark, signal);
-  if (reserved.outcome !== "reserved") throw new Error(`tokens for ${keyOf(resource)}: ${reserved.outcome}`);
+  if (reserved.outcome !== "reserved")
+    throw new Error(`cannot reserve tokens for ${keyOf(resource)}: ${reserved.outcome}`);
   return reserved;
 };
 
 const troubleOf = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble => {
   switch (advance.outcome) {
     case "closed":
-      return { reason: "BoundaryClosed", message: "the boundary lost its past and is about to be re-opened" };
+      return {
+        reason: "BoundaryClosed",
+        message: "the boundary is closed after a restart, restore or failover and is about to be reopened",
+      };
     case "issuer_mismatch":
       return mismatch(advance.issuer);
     case "unknown":
       return {
         reason: "BoundaryUnreachable",
-        message: `the boundary does not answer: ${advance.message}: start it, or correct the Secret that leads there`,
+        message: `the boundary is unreachable: ${advance.message}: check that it is running and that its connection Secret is correct`,
       };
     case "refused":
       return {
         reason: "BoundaryUnreachable",
-        message: `the mark of the boundary keeps moving, it stands at ${advance.mark}`,
+        message: `the boundary's high-water mark keeps changing and is now ${advance.mark}`,
       };
   }
 };
@@ -93,7 +97,7 @@ const bind = async (
   for (let round = 0; round < rounds; round += 1) {
     // Read the Lease only after the target is guarded; the mark is raised to this version. [R]
     const read = access.kind === "none" && round === 0 ? seen : await leases.get(resource, signal);
-    if (read === undefined) throw new Error(`the Lease of ${keyOf(resource)} is gone`);
+    if (read === undefined) throw new Error(`the Lease of ${keyOf(resource)} was deleted`);
     let fresh: { token: Token; ceiling: Token } | undefined;
     if (access.kind === "ready") {
       let target = taken ? undefined : markTarget(read.view, above);
@@ -118,9 +122,10 @@ const bind = async (
     const written = await leases.write(resource, read, change, signal);
     if (written.outcome === "ok") return { lease: written.object, mark: above };
     if (written.outcome === "refused" || written.outcome === "unavailable")
-      throw new Error(`bind the Lease of ${keyOf(resource)} to its boundary: ${written.message}`);
+      throw new Error(`cannot bind the Lease of ${keyOf(resource)} to its boundary: ${written.message}`);
   }
-  if (trouble === undefined) throw new Error(`the Lease of ${keyOf(resource)} keeps moving`);
+  if (trouble === undefined)
+    throw new Error(`cannot bind the Lease of ${keyOf(resource)}: too many concurrent updates`);
   return { lease: seen, trouble, mark: above };
 };
 
@@ -129,7 +134,7 @@ const unopened = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble
   advance.outcome === "unknown"
     ? {
         reason: "BoundaryClosed",
-        message: `the boundary lost its past, and cannot be opened: ${advance.message}`,
+        message: `the boundary is closed and cannot be reopened: ${advance.message}`,
       }
     : troubleOf(advance);
 
@@ -145,7 +150,7 @@ const reopen = async (
   mark: Token,
 ): Promise<Applied> => {
   let lease = await leases.get(resource, signal);
-  if (lease === undefined) throw new Error(`the Lease of ${keyOf(resource)} is gone`);
+  if (lease === undefined) throw new Error(`the Lease of ${keyOf(resource)} was deleted`);
   if (validCredit(lease.view) === undefined) {
     const block = await reserveAbove(store, resource, mark, signal);
     const { token } = freshMarkTarget(lease.view, block);
@@ -157,7 +162,9 @@ const reopen = async (
     );
     const written = await leases.write(resource, lease, change, signal);
     if (written.outcome !== "ok")
-      throw new Error(`fresh credit for the Lease of ${keyOf(resource)}: ${written.outcome}`);
+      throw new Error(
+        `cannot write a new token range to the Lease of ${keyOf(resource)}: ${written.outcome}`,
+      );
     lease = written.object;
   }
   const token = validCredit(lease.view)?.token ?? noToken;
@@ -228,7 +235,7 @@ const applyPlan = async (
       if (access.kind === "ready")
         events.push({
           reason: "BoundaryAdvanced",
-          note: `the boundary of ${keyOf(resource)} is guarded: ${bound.mark === noToken ? "no token was granted yet" : `tokens older than ${bound.mark} are refused`}`,
+          note: `the boundary of ${keyOf(resource)} is guarded: ${bound.mark === noToken ? "no token was granted yet" : `tokens older than ${bound.mark} are rejected`}`,
         });
       continue;
     }
@@ -238,7 +245,7 @@ const applyPlan = async (
       if (wasInUse)
         events.push({
           reason: "BoundaryClosed",
-          note: "the boundary was restarted, restored or failed over: it refuses everything until its mark is checked",
+          note: "the boundary was restarted, restored or failed over: it rejects all tokens until its high-water mark is verified",
         });
       const opened = await reopen(context, access, store, next.closing, mark);
       keep(opened);
@@ -255,7 +262,7 @@ const applyPlan = async (
     if (advanced.outcome !== "ok") return ended(troubleOf(advanced));
     events.push({
       reason: "BoundaryAdvanced",
-      note: `the boundary had fallen back to token ${mark} and was raised to ${next.to.token} again`,
+      note: `the boundary's high-water mark had regressed to token ${mark} and was raised to ${next.to.token} again`,
     });
     keep({ lease, mark: next.to.token });
   }
@@ -264,7 +271,7 @@ const applyPlan = async (
 
 const refusedEvent = (stale: bigint, mark: Token | undefined): PendingEvent => ({
   reason: "StaleWriteRejected",
-  note: `the boundary refused ${stale} ${stale === 1n ? "write" : "writes"} with an old token; it accepts ${mark === undefined ? "the present holder's token" : `token ${mark}`} alone`,
+  note: `the boundary rejected ${stale} ${stale === 1n ? "write" : "writes"} with a stale token; it accepts only ${mark === undefined ? "the current holder's token" : `token ${mark}`}`,
 });
 
 export const reconcileBoundary = async (
@@ -282,7 +289,7 @@ export const reconcileBoundary = async (
   if (typeof findings !== "string" && findings.reason === "BoundaryUnreachable" && findings.reason !== before)
     events.push({
       reason: findings.reason,
-      note: `${findings.message}; nothing is granted until it answers`,
+      note: `${findings.message}; no tokens are granted until it is reachable`,
     });
   if (seen.refusedStale > 0n) events.push(refusedEvent(seen.refusedStale, mark));
   return { ...result, events };

@@ -49,9 +49,9 @@ describe("planBoundary", () => {
   const guarded = { access: ready, check: marks(41), lease: view, boundTo: "new", unchangedMs: 60_000 };
   const rows: [string, Partial<BoundaryInput>, object][] = [
     ["guarded", {}, { kind: "guarded" }],
-    ["not looked at this time", { check: undefined, boundTo: "old" }, { kind: "guarded" }],
+    ["not checked in this reconcile", { check: undefined, boundTo: "old" }, { kind: "guarded" }],
     [
-      "out of reach",
+      "unreachable",
       { access: { kind: "unready", reason: "SecretMissing", message: "m" } },
       { kind: "stuck", reason: "SecretMissing", message: "m" },
     ],
@@ -60,12 +60,12 @@ describe("planBoundary", () => {
       { check: { kind: "trouble", reason: "BoundaryNotInstalled", message: "m" } },
       { kind: "stuck", reason: "BoundaryNotInstalled", message: "m" },
     ],
-    ["none, and the Lease was bound to one", { access: none }, { kind: "bind" }],
-    ["none, and the sequence is in trouble", { access: none, lease: undefined }, { kind: "none" }],
+    ["no boundary, but the Lease is still bound to one", { access: none }, { kind: "bind" }],
+    ["no boundary and an unhealthy sequence", { access: none, lease: undefined }, { kind: "none" }],
     ["none", { access: none, boundTo: undefined }, { kind: "none" }],
-    ["the sequence is in trouble, the Lease is bound", { lease: undefined }, { kind: "guarded" }],
+    ["unhealthy sequence with a bound Lease", { lease: undefined }, { kind: "guarded" }],
     [
-      "the sequence is in trouble, the Lease is not bound",
+      "unhealthy sequence with an unbound Lease",
       { lease: undefined, boundTo: "old" },
       { kind: "stuck", reason: "BoundaryNotInstalled" },
     ],
@@ -75,11 +75,11 @@ describe("planBoundary", () => {
       { check: marks(0, "id"), boundTo: "old" },
       { kind: "reopen" },
     ],
-    ["another one than before", { boundTo: "old" }, { kind: "bind" }],
+    ["the boundary changed", { boundTo: "old" }, { kind: "bind" }],
     ["behind the Lease", { check: marks(40) }, { kind: "advance", to: { token: 41n, holder: a } }],
-    ["behind a Lease that moves", { check: marks(40), unchangedMs: 14_999 }, { kind: "guarded" }],
+    ["behind a recently granted Lease", { check: marks(40), unchangedMs: 14_999 }, { kind: "guarded" }],
     [
-      "behind, where it learns of a token by its first write",
+      "behind with advance OnFirstWrite",
       { access: { ...ready, onGrant: false }, check: marks(40) },
       { kind: "guarded" },
     ],
@@ -93,9 +93,9 @@ describe("the target of a boundary advance", () => {
   test.each([
     ["held, mark below", lease(), 40, { token: 41n, holder: a }],
     ["held, mark at its own token", lease(), 41, { token: 41n, holder: a }],
-    ["held, mark above: fresh credit", lease(), 42, undefined],
+    ["held, mark above: needs a new token range", lease(), 42, undefined],
     ["free", lease({ holder: undefined }), 40, { token: 41n, holder: "nobody/0" }],
-    ["void credit: fresh credit", copied, 0, undefined],
+    ["invalid token range: needs a new one", copied, 0, undefined],
   ])("%s", (_, view, mark, told) => {
     expect(markTarget(view, t(mark))).toEqual(told);
   });

@@ -65,7 +65,8 @@ export const planBoundary = ({ access, check, lease, boundTo, unchangedMs }: Bou
       : {
           kind: "stuck",
           reason: "BoundaryNotInstalled",
-          message: "it is not guarded yet: first correct what LeaseBound and TokensConsistent report",
+          message:
+            "the boundary is not guarded yet: fix the LeaseBound and TokensConsistent conditions first",
         };
   if (check.closing !== undefined) return { kind: "reopen", closing: check.closing };
   if (!isBound) return { kind: "bind" };

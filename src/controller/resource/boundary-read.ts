@@ -11,7 +11,7 @@ import { checkMs, type ReconcileContext } from "./context.ts";
 
 export const mismatch = (issuer: string): BoundaryTrouble => ({
   reason: "IssuerMismatch",
-  message: `the boundary belongs to the cluster ${issuer}: take it over, or name another one`,
+  message: `the boundary belongs to the cluster ${issuer}: transfer it to this cluster, or use another boundary`,
 });
 
 const notInstalled = (message: string): BoundaryCheck => ({
@@ -37,7 +37,7 @@ const check = async (
       return { kind: "marks", granted: marks.granted, refused: marks.refused, closing: marks.closing };
     case "missing":
       return notInstalled(
-        `the boundary does not know this resource: ${findDefinition(resource.boundary.type)?.installHint}`,
+        `the boundary has no guard for this resource: ${findDefinition(resource.boundary.type)?.installHint}`,
       );
     case "issuer_mismatch":
       return { kind: "trouble", ...mismatch(marks.issuer) };
@@ -45,13 +45,13 @@ const check = async (
       return {
         kind: "trouble",
         reason: "LoginForbidden",
-        message: `the controller's login may not look after the boundary. Give it its role: ${marks.command}`,
+        message: `the controller's database role lacks permission to manage the boundary. Grant it fenceline_issuer: ${marks.command}`,
       };
     case "unknown":
       return {
         kind: "trouble",
         reason: "BoundaryUnreachable",
-        message: `the boundary does not answer: ${marks.message}: start it, or correct the Secret that leads there`,
+        message: `the boundary is unreachable: ${marks.message}: check that it is running and that its connection Secret is correct`,
       };
   }
 };

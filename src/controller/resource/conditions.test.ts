@@ -22,14 +22,14 @@ const judge = (found: Partial<Findings>, before: Parameters<typeof conditionsOf>
 
 describe("conditions", () => {
   const rows: [string, Partial<Findings>, string, string, string][] = [
-    ["in order", {}, "Ready", "True", "Ready"],
-    ["in order", {}, "LeaseBound", "True", "Bound"],
-    ["in order", {}, "TokensConsistent", "True", "Consistent"],
+    ["healthy", {}, "Ready", "True", "Ready"],
+    ["healthy", {}, "LeaseBound", "True", "Bound"],
+    ["healthy", {}, "TokensConsistent", "True", "Consistent"],
     ["without a boundary", {}, "Ready", "True", "Ready"],
     ["without a boundary", {}, "BoundaryGuarded", "False", "NoBoundary"],
     ["guarded", { boundary: "guarded" }, "BoundaryGuarded", "True", "Guarded"],
-    ["a way past the guard", { boundary: "guarded", open: "d" }, "BoundaryGuarded", "False", "BoundaryOpen"],
-    ["a way past the guard", { boundary: "guarded", open: "d" }, "Ready", "True", "Ready"],
+    ["guard bypass", { boundary: "guarded", open: "d" }, "BoundaryGuarded", "False", "BoundaryOpen"],
+    ["guard bypass", { boundary: "guarded", open: "d" }, "Ready", "True", "Ready"],
     ["suspended", { suspended: true }, "Ready", "False", "Suspended"],
     ["invalid", { invalid: "no" }, "Ready", "False", "InvalidSpec"],
     [
@@ -55,14 +55,14 @@ describe("conditions", () => {
       "TokensNotConsistent",
     ],
     [
-      "boundary not there",
+      "boundary unreachable",
       { boundary: { reason: "BoundaryUnreachable", message: "m" } },
       "BoundaryGuarded",
       "False",
       "BoundaryUnreachable",
     ],
     [
-      "boundary not there",
+      "boundary unreachable",
       { boundary: { reason: "BoundaryUnreachable", message: "m" } },
       "Ready",
       "False",

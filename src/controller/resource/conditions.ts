@@ -52,12 +52,12 @@ const conditionStates = (found: Findings, guarantee: Guarantee): Record<Conditio
   Ready: ready(found, guarantee),
   LeaseBound:
     found.lease === undefined
-      ? holds("Bound", "the Lease is there, and Fenceline's own")
+      ? holds("Bound", "the Lease exists and is managed by Fenceline")
       : fails("LeaseBound", found.lease),
   BoundaryGuarded: boundary(found),
   TokensConsistent:
     found.tokens === undefined
-      ? holds("Consistent", "every token granted from now on is higher than all before it")
+      ? holds("Consistent", "every new token is higher than all previous tokens")
       : fails("TokensConsistent", found.tokens),
 });
 
@@ -78,7 +78,7 @@ const ready = (
   if (suspended)
     return not(
       "Suspended",
-      "it is suspended: nobody new is granted it, a holder keeps it; set spec.suspend to false to go on",
+      "the resource is suspended, so no new leases are granted and the current holder keeps its lease: set spec.suspend to false to resume",
     );
   return holds("Ready", `tokens are granted; ${guarantee}: ${guaranteeMeaning[guarantee]}`);
 };
@@ -89,13 +89,13 @@ const boundary = ({ boundary, open }: Findings): ConditionState => {
       reason: "BoundaryOpen",
       message: `a stale write may get through: ${open}`,
     });
-  if (boundary === "guarded") return holds("Guarded", "the boundary is guarded and knows the Lease's token");
+  if (boundary === "guarded") return holds("Guarded", "the boundary is guarded and in sync with the Lease");
   if (boundary === "none")
     return {
       status: "False",
       reason: "NoBoundary",
       message:
-        "nothing compares tokens: the lease reduces overlap, does not exclude it; where a stale write would do harm, name its place in spec.boundary",
+        "no boundary checks tokens: the lease reduces overlap, does not exclude it; set spec.boundary if stale writes must be rejected",
     };
   return fails("BoundaryGuarded", boundary);
 };
@@ -108,7 +108,7 @@ const reconciliation = ({ unknownEffects }: Findings): Record<string, ConditionS
           reconciliationCondition.reason,
           withCode(
             codeOfCondition(reconciliationCondition.type),
-            `${unknownEffects === 1 ? "1 effect was sent, and nobody knows whether it was" : `${unknownEffects} effects were sent, and nobody knows whether they were`} done: see fenceline effects list`,
+            `${unknownEffects === 1 ? "1 effect was" : `${unknownEffects} effects were`} sent with an unknown outcome: see fenceline effects list`,
           ),
         ),
       };

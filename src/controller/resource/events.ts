@@ -43,20 +43,20 @@ const endEvents = (
   const who = withToken(name, token);
   switch (reason) {
     case "Released":
-      return [{ reason: "LeaseReleased", note: `${who} gave the resource back` }];
+      return [{ reason: "LeaseReleased", note: `${who} released the lease` }];
     case "Expired":
       // Record the expiry once, whether the timer or the next grant reveals it first.
       return showsExpired(before?.holder) ? [] : [expired(who, input)];
     case "Forced": {
       const by = forcedBy.get(holder);
-      const taken = `taken away from ${who}${by === undefined ? "" : ` by ${by}`}`;
-      return [{ reason: "LeaseForced", note: `${taken}; its work may still run` }];
+      const taken = `the lease of ${who} was force-released${by === undefined ? "" : ` by ${by}`}`;
+      return [{ reason: "LeaseForced", note: `${taken}; the holder may still be running` }];
     }
     case "Deleted":
       return [
         {
           reason: "LeaseForced",
-          note: `the Lease was deleted while ${who} held it: the resource is lost to it, its work may still run`,
+          note: `the Lease was deleted while ${who} held it: the holder lost the lease but may still be running`,
         },
       ];
   }
@@ -67,14 +67,14 @@ const expired = (who: string, { durationSeconds, lockDelaySeconds, after }: Even
   const when = delayed ? ` when the lock delay ends, ${lockDelaySeconds} s after the expiry` : "";
   return {
     reason: "LeaseExpired",
-    note: `the lease of ${who} ran out: not renewed for ${durationSeconds} s; the next caller is granted a higher token${when}`,
+    note: `the lease of ${who} expired: not renewed for ${durationSeconds} s; the next caller is granted a higher token${when}`,
   };
 };
 
 const because: Record<EndedChange["reason"], string> = {
-  Released: "gave it back",
+  Released: "released the lease",
   Expired: "did not renew in time",
-  Forced: "had it taken away",
+  Forced: "was force-released",
   Deleted: "lost its Lease",
 };
 
@@ -107,7 +107,7 @@ const ownerEvents = (input: EventInput): PendingEvent[] => {
 };
 
 const isEnd = (reason: string): reason is EndedChange["reason"] => reason in because;
-const reasonText = (reason: string): string => (isEnd(reason) ? because[reason] : "held it before");
+const reasonText = (reason: string): string => (isEnd(reason) ? because[reason] : "was the previous holder");
 
 /** The events for a status change, in chronological order. */
 export const eventsFor = (input: EventInput): PendingEvent[] => {
@@ -122,7 +122,7 @@ export const eventsFor = (input: EventInput): PendingEvent[] => {
   if (needed[0] === undefined && needed[1] !== undefined)
     events.push({ reason: "NeedsReconciliation", note: splitCode(needed[1]).message });
   if (needed[0] !== undefined && needed[1] === undefined)
-    events.push({ reason: "Reconciled", note: "no effect has an unknown outcome any more" });
+    events.push({ reason: "Reconciled", note: "all effects with an unknown outcome were resolved" });
   events.push(...ownerEvents(input));
   const holder = after.holder;
   const sameHolder = holder?.identity === before?.holder?.identity;

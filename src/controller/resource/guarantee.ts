@@ -50,12 +50,12 @@ const tryGuard = async (
   const installed = await boundary.install(signal);
   if (installed.outcome === "failed")
     return {
-      found: { outcome: "open", message: `${found.message} (it cannot be repaired: ${installed.message})` },
+      found: { outcome: "open", message: `${found.message} (repair failed: ${installed.message})` },
       events: [],
     };
   return {
     found: await boundary.verify(signal),
-    events: [{ reason: "GuaranteeChanged", note: `the guard stood open and was repaired: ${found.message}` }],
+    events: [{ reason: "GuaranteeChanged", note: `a guard bypass was repaired: ${found.message}` }],
   };
 };
 
@@ -79,7 +79,7 @@ export const reconcileGuarantee = async (
     else if (tried.found.outcome === "open") last = { hash: access.hash, at, open: tried.found.message };
     else if (before === undefined || elapsed(before.at, at) >= proofValidMs)
       // The result is not cached, so the next reconcile probes again.
-      return { ...unproven, open: `the guard could not be tried: ${tried.found.message}`, events };
+      return { ...unproven, open: `the guard could not be verified: ${tried.found.message}`, events };
     proof.last = last;
   }
   if (last?.open !== undefined) return { ...unproven, open: last.open, events };

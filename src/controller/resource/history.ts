@@ -105,7 +105,7 @@ const save = (
       if (!signal.aborted)
         deps.log.warn(
           { resource: keyOf(resource), error: messageOf(error) },
-          "history not saved; the next change saves it",
+          "failed to save holder history; retrying on the next change",
         );
     },
   );

@@ -15,18 +15,18 @@ const ours = { [resourceLabel]: "orders" };
 
 describe("an existing Lease with the resource's Lease name", () => {
   const rows: [string, LeaseObject, object][] = [
-    ["ours", lease({ labels: ours }, "user:a/1"), { kind: "bound" }],
-    ["ours, going", lease({ labels: ours, deletionTimestamp: "t" }), { reason: "LeaseMissing" }],
+    ["managed", lease({ labels: ours }, "user:a/1"), { kind: "bound" }],
+    ["managed and terminating", lease({ labels: ours, deletionTimestamp: "t" }), { reason: "LeaseMissing" }],
     [
-      "ours, of the future",
+      "managed, in a newer format",
       lease({ labels: ours, annotations: { [leaseAnnotations.format]: "2" } }),
       { reason: "NewerFormat" },
     ],
     ["of another resource", lease({ labels: { [resourceLabel]: "other" } }), { reason: "ForeignLease" }],
     ["without label, held", lease({}, "somebody"), { reason: "ForeignLease" }],
-    ["without label, going", lease({ deletionTimestamp: "t" }), { reason: "ForeignLease" }],
+    ["without label, terminating", lease({ deletionTimestamp: "t" }), { reason: "ForeignLease" }],
     ["without label, free", lease({}), { kind: "adopt" }],
-    ["without label, given back", lease({}, ""), { kind: "adopt" }],
+    ["without label, released", lease({}, ""), { kind: "adopt" }],
   ];
   test.each(rows)("%s", (_, object, judged) => {
     expect(judgeLease(readLease(object, resource), resource)).toMatchObject(judged);

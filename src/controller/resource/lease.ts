@@ -53,7 +53,7 @@ export const judgeLease = (lease: FencedLease, resource: ResourceName): Binding 
     if (view.terminating)
       return unbound(
         "LeaseMissing",
-        `Lease ${name} is being deleted: remove its finalizers, and a new one is made`,
+        `Lease ${name} is being deleted: remove its finalizers so that it can be recreated`,
       );
     return view.format > leaseFormat
       ? unbound("NewerFormat", `Lease ${name} has format ${view.format}: upgrade Fenceline`)
@@ -65,11 +65,11 @@ export const judgeLease = (lease: FencedLease, resource: ResourceName): Binding 
       `Lease ${name} belongs to another resource (${label}): use a FencedResource with another name`,
     );
   if (view.terminating)
-    return unbound("ForeignLease", `Lease ${name} is somebody else's and is being deleted`);
+    return unbound("ForeignLease", `Lease ${name} is not managed by Fenceline and is being deleted`);
   if (view.holder === undefined) return { kind: "adopt" };
   return unbound(
     "ForeignLease",
-    `Lease ${name} is somebody else's (held by ${object.spec.holderIdentity}) and stays as it is: delete it if nobody needs it, or use a FencedResource with another name`,
+    `Lease ${name} is not managed by Fenceline (held by ${object.spec.holderIdentity}): delete it if it is unused, or use a FencedResource with another name`,
   );
 };
 
@@ -89,7 +89,7 @@ export const adopted = ({ metadata }: LeaseObject, resource: ResourceName): Draf
 
 /** A transient Lease write failure. It retries the reconcile instead of setting a condition. */
 const unwritten = (what: string, result: { outcome: string; message?: string }): Error =>
-  new Error(`${what}: ${result.outcome}${result.message === undefined ? "" : `: ${result.message}`}`);
+  new Error(`cannot ${what}: ${result.outcome}${result.message === undefined ? "" : `: ${result.message}`}`);
 
 /** Finds, creates or adopts the Lease. Throws if the reconcile must be retried. */
 const bindLease = async (
@@ -102,7 +102,7 @@ const bindLease = async (
   const lease = cached ?? (await leases.get(resource, signal));
   if (lease === undefined) {
     const made = await leases.create(resource, signal);
-    return bindingOf(made, "make the Lease", resource);
+    return bindingOf(made, "create the Lease", resource);
   }
   const judged = judgeLease(lease, resource);
   if (judged.kind !== "adopt") return judged;

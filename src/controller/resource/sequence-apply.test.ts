@@ -24,7 +24,7 @@ const resource: ResourceSpec = {
   boundary: { type: "None", advance: "OnGrant", text: "", name: "None" },
 };
 const untouched = async () => {
-  throw new Error("no Lease is touched");
+  throw new Error("unexpected Lease access");
 };
 const leases: Leases = { get: untouched, create: untouched, write: untouched };
 
@@ -53,10 +53,10 @@ const apply = async (shown: SequenceState, ceiling: bigint) => {
 
 describe("a stale sequence cache", () => {
   test.each<[string, SequenceState]>([
-    ["shows none", { state: "missing" }],
-    ["shows one not opened", { state: "unopened" }],
+    ["cached as missing", { state: "missing" }],
+    ["cached as unopened", { state: "unopened" }],
     [
-      "shows a lower ceiling",
+      "cached with a lower ceiling",
       { state: "open", base: noToken, ceiling: 3n as Token, sealed: false, issuer: "us" },
     ],
   ])("%s: reads the store before repairing or reporting a problem", async (_, shown) => {

@@ -48,7 +48,7 @@ const refusedText = (refused: FailedReservation): string => {
     case "sealed":
       return "the sequence is sealed";
     case "exhausted":
-      return "no token is left";
+      return "the sequence is exhausted";
   }
 };
 
@@ -103,7 +103,7 @@ export const applySequence = async (
             reason: "StoreUnavailable",
             message: `the sequence must be raised to ${next.to} (${next.why}): ${refusedText(reservation)}`,
           });
-        events.push(raised(reservation.ceiling, `${next.why}; they stood at ${next.from}`));
+        events.push(raised(reservation.ceiling, `${next.why}; the previous ceiling was ${next.from}`));
         sequence = await store.read(key, signal);
         break;
       }
@@ -115,11 +115,11 @@ export const applySequence = async (
             message: `${next.why}, and the sequence must be raised above ${next.seen}: ${refusedText(done.reservation)}`,
           });
         if (done.outcome === "not_drained")
-          throw new Error(`take old credit out of the Lease of ${key}: ${done.write.outcome}`);
+          throw new Error(`cannot discard the old token range in the Lease of ${key}: ${done.write.outcome}`);
         events.push(
           raised(
             done.above,
-            `${next.why}; the highest number seen was ${next.seen}, and ${safetyJump} more are left out`,
+            `${next.why}; the highest known token was ${next.seen}, and the next ${safetyJump} are skipped`,
           ),
         );
         lease = done.lease;
@@ -159,7 +159,7 @@ export const reconcileSequence = async (
       trouble: {
         reason: "StoreNotSupported",
         message:
-          "this installation has no database for its tokens: name one in its configuration, or use store Status",
+          "this installation has no database for its tokens: set database in its configuration, or use store Status",
       },
       lease,
       repaired: false,

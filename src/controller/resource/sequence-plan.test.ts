@@ -51,34 +51,46 @@ const missing: SequenceState = { state: "missing" };
 
 describe("planSequence", () => {
   const rows: [string, SequenceInput, object][] = [
-    ["new: opened at nothing", input(missing), { kind: "open", at: 0n, why: undefined }],
+    ["new: opens at 0", input(missing), { kind: "open", at: 0n, why: undefined }],
     [
-      "new, at a boundary that knows nothing",
+      "new, with an unused boundary",
       input(missing, { mark: noToken }),
       { kind: "open", at: 0n, why: undefined },
     ],
     ["new with a floor", input(missing, { floor: t(9) }), { kind: "open", at: 9n }],
-    ["made, never opened", input({ state: "unopened" }), { kind: "open", at: 0n }],
+    ["created but never opened", input({ state: "unopened" }), { kind: "open", at: 0n }],
     [
-      "gone, the Lease tells",
+      "deleted, recoverable from the Lease",
       input(missing, { mirrored: seen, lease: lease(41n, 70n) }),
       { kind: "open", at: 70n },
     ],
-    ["gone, the mark tells", input(missing, { mirrored: seen, mark: t(90) }), { kind: "open", at: 90n }],
-    ["gone, nothing tells", input(missing, { mirrored: seen }), { kind: "stuck", reason: "SequenceMissing" }],
     [
-      "gone, the Lease's credit is another object's",
+      "deleted, recoverable from the high-water mark",
+      input(missing, { mirrored: seen, mark: t(90) }),
+      { kind: "open", at: 90n },
+    ],
+    [
+      "deleted and not recoverable",
+      input(missing, { mirrored: seen }),
+      { kind: "stuck", reason: "SequenceMissing" },
+    ],
+    [
+      "deleted, and the Lease's token range has another uid",
       input(missing, { lease: lease(41n, 70n, { uid: "another" }) }),
       { kind: "stuck", reason: "SequenceMissing" },
     ],
     [
-      "gone, a floor below what was seen",
+      "deleted, with a floor below the last ceiling",
       input(missing, { mirrored: seen, floor: t(63) }),
       { kind: "stuck", reason: "SequenceMissing" },
     ],
-    ["gone, a floor given", input(missing, { mirrored: seen, floor: t(64) }), { kind: "open", at: 64n }],
     [
-      "gone before anything was granted: still no floor of 0",
+      "deleted, with a sufficient floor",
+      input(missing, { mirrored: seen, floor: t(64) }),
+      { kind: "open", at: 64n },
+    ],
+    [
+      "deleted before the first grant: still needs a nonzero floor",
       input(missing, { mirrored: { granted: noToken, ceiling: noToken } }),
       { kind: "stuck", reason: "SequenceMissing" },
     ],
@@ -98,46 +110,46 @@ describe("planSequence", () => {
       { kind: "open", at: lastToken },
     ],
     [
-      "a copy from elsewhere",
+      "a copy from another cluster",
       input({ state: "copied", ceiling: t(30), issuer: "them" }),
       { kind: "stuck", reason: "IssuerMismatch" },
     ],
     ["of another cluster", input(open(5n, { issuer: "them" })), { kind: "stuck", reason: "IssuerMismatch" }],
     ["sealed", input(open(5n, { sealed: true })), { kind: "stuck", reason: "SequenceSealed" }],
     [
-      "not to be read",
+      "unreadable",
       input({ state: "unavailable", message: "no route" }),
       { kind: "stuck", reason: "StoreUnavailable" },
     ],
     [
-      "in order",
+      "healthy",
       input(open(64n), { lease: lease(3n, 64n), floor: t(9) }),
       { kind: "consistent", ceiling: 64n },
     ],
     ["below its floor", input(open(64n), { floor: t(65) }), { kind: "raise", to: 65n }],
     ["below the mark", input(open(64n), { mark: t(65) }), { kind: "raise", to: 65n }],
+    ["below the highest plausible mark", input(open(64n), { mark: t(64n + believable) }), { kind: "raise" }],
     [
-      "just below a mark that may be believed",
-      input(open(64n), { mark: t(64n + believable) }),
-      { kind: "raise" },
-    ],
-    [
-      "below a mark that people vouch for by the floor",
+      "below a high mark that the floor confirms",
       input(open(64n), { mark: t(65n + believable), floor: t(65n + believable) }),
       { kind: "raise", to: 65n + believable },
     ],
     [
-      "below a mark that may not be",
+      "below an implausible mark",
       input(open(64n), { mark: t(65n + believable) }),
       { kind: "stuck", reason: "ImplausibleMark" },
     ],
-    ["below the Lease's credit", input(open(64n), { lease: lease(3n, 65n) }), { kind: "repair", seen: 65n }],
     [
-      "below a void credit: nothing",
+      "below the Lease's token range",
+      input(open(64n), { lease: lease(3n, 65n) }),
+      { kind: "repair", seen: 65n },
+    ],
+    [
+      "below an invalid token range: no action",
       input(open(64n), { lease: lease(3n, 65n, { uid: "another" }) }),
       { kind: "consistent" },
     ],
-    ["below what it was seen at", input(open(50n), { mirrored: seen }), { kind: "repair", seen: 64n }],
+    ["below its last known ceiling", input(open(50n), { mirrored: seen }), { kind: "repair", seen: 64n }],
     ["after a restore", input(open(64n), { restored: t(900) }), { kind: "repair", seen: 900n }],
     [
       "the last token reserved, not granted",
@@ -149,7 +161,11 @@ describe("planSequence", () => {
       input(open(lastToken), { lease: lease(lastToken, lastToken) }),
       { kind: "stuck", reason: "TokensExhausted" },
     ],
-    ["ended, with no credit left", input(open(lastToken)), { kind: "stuck", reason: "TokensExhausted" }],
+    [
+      "exhausted, with no reserved tokens",
+      input(open(lastToken)),
+      { kind: "stuck", reason: "TokensExhausted" },
+    ],
   ];
   test.each(rows)("%s", (_, given, plan) => {
     expect(planSequence(given)).toMatchObject(plan);
@@ -161,7 +177,7 @@ describe("planSequence", () => {
       .filter((plan): plan is Extract<SequencePlan, { kind: "stuck" }> => plan.kind === "stuck");
     for (const { reason, message } of stuck) {
       if (reason === "StoreUnavailable" || reason === "SequenceSealed") continue;
-      expect(message).toMatch(/set |correct |make |stop /);
+      expect(message).toMatch(/set |correct |create |stop /);
     }
   });
 });
@@ -173,7 +189,7 @@ test.each<[string, SequenceState, bigint | undefined, bigint, object]>([
   ["needs a floor if it records no tokens", missing, undefined, 0n, { reason: "SequenceMissing" }],
   ["accepts that floor", missing, undefined, 9n, { kind: "open", at: 9n }],
   ["cannot use up the range", missing, believable + 1n, 0n, { reason: "ImplausibleMark" }],
-  ["is believed near the floor", missing, believable + 1n, believable, { kind: "open" }],
+  ["is trusted near the floor", missing, believable + 1n, believable, { kind: "open" }],
 ])("a restored backup %s", (_name, sequence, saved, floor, plan) => {
   const backup = { ceiling: saved === undefined ? undefined : t(saved) };
   expect(planSequence(input(sequence, { backup, floor: t(floor) }))).toMatchObject(plan);

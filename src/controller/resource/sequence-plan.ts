@@ -46,7 +46,7 @@ export type SequencePlan =
 const highest = (...tokens: (Token | undefined)[]): Token =>
   tokens.reduce<Token>((top, token) => higher(top, token ?? noToken), noToken);
 
-const wentBack = "the API server went back in time";
+const wentBack = "the API server was restored to an earlier state";
 
 const jumped = (token: Token): Token =>
   token < lastToken - safetyJump ? ((token + safetyJump) as Token) : lastToken;
@@ -60,7 +60,7 @@ const stuck = (reason: ConditionReason<"TokensConsistent">, message: string): Se
 const foreign = (issuer: string): SequencePlan =>
   stuck(
     "IssuerMismatch",
-    `the tokens are issued by another cluster (${issuer}): stop that one, delete this FencedSequence, and give a spec.tokens.floor above every token that it handed out`,
+    `the tokens are issued by another cluster (${issuer}): stop Fenceline in that cluster, delete this FencedSequence, and set spec.tokens.floor above every token that it granted`,
   );
 
 /** Returns the next action. The caller plans again after each one except `consistent` and `stuck`. */
@@ -112,7 +112,7 @@ const planByState = (input: SequenceInput): SequencePlan => {
       return {
         kind: "open",
         at: jumped(highestKnown(input, sequence.ceiling)),
-        why: "the FencedSequence is a copy put back from elsewhere, and may be older than what was granted",
+        why: "the FencedSequence was restored from a copy and may be behind the granted tokens",
       };
     case "open":
       if (sequence.issuer !== issuer) return foreign(sequence.issuer);
@@ -147,15 +147,19 @@ const planOpening = (input: SequenceInput): SequencePlan => {
   if (!seenBefore && (mark ?? noToken) === noToken)
     return { kind: "open", at, why: restored === undefined ? undefined : wentBack };
   if (credit !== undefined)
-    return { kind: "open", at, why: "the sequence was gone; the Lease shows how far it went" };
+    return { kind: "open", at, why: "the missing sequence was recovered from the Lease" };
   if (mark !== undefined)
-    return { kind: "open", at, why: "the sequence was gone; the boundary shows how far it went" };
+    return {
+      kind: "open",
+      at,
+      why: "the missing sequence was recovered from the boundary's high-water mark",
+    };
   const least = highest(mirrored.granted, mirrored.ceiling, lease?.credit?.ceiling);
   if (floor > noToken && floor >= least)
-    return { kind: "open", at, why: "the sequence was gone; spec.tokens.floor says how far it went" };
+    return { kind: "open", at, why: "the missing sequence was recovered from spec.tokens.floor" };
   return stuck(
     "SequenceMissing",
-    `the sequence is gone, and nothing shows how far it went: set spec.tokens.floor above every token that was ever handed out (the last ceiling seen was ${least})`,
+    `the sequence is missing and cannot be recovered: set spec.tokens.floor above every token that was ever granted (the last known ceiling was ${least})`,
   );
 };
 
@@ -164,27 +168,31 @@ const planOpen = (input: SequenceInput, ceiling: Token): SequencePlan => {
   const credit = lease === undefined ? undefined : validCredit(lease);
   if (restored !== undefined) return { kind: "repair", seen: highestKnown(input, ceiling), why: wentBack };
   if (credit !== undefined && credit.ceiling > ceiling)
-    return { kind: "repair", seen: highestKnown(input, ceiling), why: "the Lease stands above the sequence" };
+    return {
+      kind: "repair",
+      seen: highestKnown(input, ceiling),
+      why: "the Lease's token range is above the sequence",
+    };
   if (highest(mirrored.granted, mirrored.ceiling) > ceiling)
     return {
       kind: "repair",
       seen: highestKnown(input, ceiling),
-      why: "the sequence stands below what it was seen at",
+      why: "the sequence is below its last known value",
     };
   // Raising the floor requires permission, so a mark near the floor is trusted.
   if (mark !== undefined && mark > higher(ceiling, floor) + believable)
     return stuck(
       "ImplausibleMark",
-      `the boundary shows mark ${mark}, far above every token granted: correct the mark, or raise spec.tokens.floor to it, which takes the verb force`,
+      `the boundary's high-water mark ${mark} is far above every granted token: correct the mark, or raise spec.tokens.floor to it, which requires the verb force`,
     );
   if (floor > ceiling) return { kind: "raise", from: ceiling, to: floor, why: "spec.tokens.floor" };
   if (mark !== undefined && mark > ceiling)
-    return { kind: "raise", from: ceiling, to: mark, why: "the boundary knows a higher token" };
+    return { kind: "raise", from: ceiling, to: mark, why: "the boundary's high-water mark is higher" };
   const spent = credit === undefined || credit.token >= credit.ceiling;
   if (ceiling === lastToken && spent)
     return stuck(
       "TokensExhausted",
-      "the last token was granted, and there is none above it: make a FencedResource with another name",
+      "the largest possible token was granted: create a FencedResource with another name",
     );
   return { kind: "consistent", ceiling };
 };

@@ -65,7 +65,7 @@ const writeStatus = async (
     case "exists":
     case "refused":
     case "unavailable":
-      throw new Error(`the status of ${keyOf(object.metadata)} was not written: ${written.message}`);
+      throw new Error(`cannot update the status of ${keyOf(object.metadata)}: ${written.message}`);
   }
 };
 

@@ -61,7 +61,7 @@ const listAfter = (transfers: Transfer[], changes: OwnershipChange[], time: stri
 
 describe("changes since the status was written", () => {
   const rows: [string, ReportedOwner, LeaseView | undefined, OwnershipChange[]][] = [
-    ["nobody, still nobody", told(), lease(undefined, 1n), []],
+    ["still no holder", told(), lease(undefined, 1n), []],
     ["first grant", told(undefined, "0"), lease(a, 1n), [granted(a, 1n)]],
     ["the same holder", told(a), lease(a, 1n), []],
     ["the same holder under a newer token", told(a), lease(a, 9n), [granted(a, 9n)]],
@@ -80,14 +80,14 @@ describe("changes since the status was written", () => {
     ],
     ["the Lease is gone", told(a), undefined, [ended(a, 1n, "Deleted")]],
     [
-      "the Lease was made anew",
+      "the Lease was recreated",
       told(a),
       { ...lease(undefined, 0n), credit: undefined },
       [ended(a, 1n, "Deleted")],
     ],
-    ["made anew and granted", told(a), lease(b, 65n), [ended(a, 1n, "Deleted"), granted(b, 65n)]],
+    ["recreated and granted", told(a), lease(b, 65n), [ended(a, 1n, "Deleted"), granted(b, 65n)]],
     [
-      "one in between, no gap: its token is certain",
+      "infers an intermediate holder's token if there is no gap",
       told(a),
       lease(c, 3n, [
         { holder: a, reason: "released" },
@@ -96,7 +96,7 @@ describe("changes since the status was written", () => {
       [ended(a, 1n, "Released"), granted(b, 2n), ended(b, 2n, "Forced"), granted(c, 3n)],
     ],
     [
-      "one in between, a gap: nothing is guessed",
+      "leaves an intermediate holder's token unknown if there is a gap",
       told(a),
       lease(c, 70n, [
         { holder: a, reason: "released" },
@@ -105,7 +105,7 @@ describe("changes since the status was written", () => {
       [ended(a, 1n, "Released"), ended(b, undefined, "Forced"), granted(c, 70n)],
     ],
     [
-      "came and went unseen, after one that was told",
+      "an unobserved holder after a reported one",
       told(undefined, "1", [{ token: "1", from: a, reason: "Released", time: "t" }]),
       lease(undefined, 2n, [
         { holder: a, reason: "released" },
@@ -114,19 +114,19 @@ describe("changes since the status was written", () => {
       [granted(b, 2n), ended(b, 2n, "Released")],
     ],
     [
-      "a status that was never written: the past is no news",
+      "the first status ignores past holders",
       { ...told(undefined, "0"), fresh: true },
       lease(b, 2n, [{ holder: a, reason: "released" }]),
       [granted(b, 2n)],
     ],
     [
-      "after such a first status, what was there before it stays no news",
+      "later statuses ignore holders that predate the first",
       told(undefined, "2"),
       lease(undefined, 2n, [{ holder: a, reason: "released" }]),
       [],
     ],
     [
-      "nothing known among the ended: as many as were granted since",
+      "reports one holder per new token if no ended attempt is known",
       told(undefined, "5"),
       lease(c, 7n, [
         { holder: a, reason: "released" },
@@ -135,7 +135,7 @@ describe("changes since the status was written", () => {
       [granted(b, 6n), ended(b, 6n, "Released"), granted(c, 7n)],
     ],
     [
-      "pushed out of the ended by eight later ones: its end is not guessed",
+      "reports no end for a holder displaced by eight later ones",
       told(a),
       lease(
         c,
@@ -151,7 +151,7 @@ describe("changes since the status was written", () => {
       ],
     ],
     [
-      "a holder whose credit is void was granted nothing",
+      "reports no grant if the token range is invalid",
       told(undefined, "0"),
       { ...lease(a, 1n), credit: undefined },
       [],

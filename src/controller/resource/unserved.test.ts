@@ -14,11 +14,11 @@ const orders = (status: object) =>
 
 it.each<[string, object, object, number]>([
   ["is free", {}, {}, 1],
-  ["had a holder that ran out", { holder: { ...holder, display: "a (expired)" } }, {}, 1],
+  ["has an expired holder", { holder: { ...holder, display: "a (expired)" } }, {}, 1],
   ["is held", { holder }, {}, 0],
   ["was held in between", {}, { tokens: { granted: "8" } }, 0],
-  ["is wanted by nobody", { waiters: 0 }, {}, 0],
-  ["is not ready, which its condition says", { conditions: [{ ...ready, status: "False" }] }, {}, 0],
+  ["has no waiters", { waiters: 0 }, {}, 0],
+  ["is not Ready", { conditions: [{ ...ready, status: "False" }] }, {}, 0],
 ])("a resource that %s", (_, status, later, count) => {
   let now = 0;
   const countOf = makeUnservedCount({ mono: () => monoTime(now) });

@@ -142,7 +142,7 @@ const waits: Partial<Task> = { attempts: [planned] };
 const podMissing = {
   ...waits,
   reason: "PodMissing",
-  refusal: "the Job import-1 has no pod: kubectl describe job import-1 -n shop says why",
+  refusal: "the Job import-1 has no pod: see kubectl describe job import-1 -n shop",
 };
 const done = [pod({ phase: "Succeeded", exit: 0 })];
 const failed = [pod({ phase: "Failed", exit: 1 })];
@@ -153,37 +153,33 @@ const exhausted = job("import-1", "Failed BackoffLimitExceeded", {
 
 describe("an attempt that holds the resource", () => {
   test.each<[string, Given, string]>([
-    ["works", { pods: running, leaseMs: 9000 }, "wait 9000"],
-    ["its app is seen to run", { pods: running, task: { ...works, state: "Leased" } }, "working under 5"],
-    ["its app is about to start", { pods: [pod({})], task: { ...works, state: "Leased" } }, "wait"],
-    ["the app ended with 0", { pods: done }, "import-1 Succeeded: Completed"],
+    ["is running", { pods: running, leaseMs: 9000 }, "wait 9000"],
     [
-      "with 0, and the resource was given back",
-      { pods: done, right: "released" },
-      "import-1 Succeeded: Completed",
+      "its application has started",
+      { pods: running, task: { ...works, state: "Leased" } },
+      "working under 5",
     ],
+    ["its app is about to start", { pods: [pod({})], task: { ...works, state: "Leased" } }, "wait"],
+    ["exits 0", { pods: done }, "import-1 Succeeded: Completed"],
+    ["exits 0 and releases the lease", { pods: done, right: "released" }, "import-1 Succeeded: Completed"],
     [
-      "with 0, the lease ran out, nobody took it",
+      "exits 0 after expiry without a takeover",
       { pods: done, right: "expired" },
       "import-1 Succeeded: Completed",
     ],
+    ["exits 0 after a takeover", { pods: done, right: "lost" }, "import-1 Moved: LeaseLost"],
     [
-      "with 0, after somebody else got the resource",
-      { pods: done, right: "lost" },
-      "import-1 Moved: LeaseLost",
-    ],
-    [
-      "with 0, and the Lease knows nothing of it",
+      "exits 0 and is not recorded in the Lease",
       { pods: done, right: "forgotten" },
       "import-1 Unknown: LeaseForgotten",
     ],
     [
-      "with 0, and its agent says that the resource was lost before",
+      "exits 0 after its agent lost the lease",
       { pods: [pod({ phase: "Succeeded", exit: 0, agent: lostExitCode })] },
       "import-1 Moved: LeaseLost",
     ],
-    ["the app's own exit code", { pods: failed }, "import-1 Failed: ExitCode"],
-    ["its own exit code, after a loss", { pods: failed, right: "lost" }, "import-1 Moved: LeaseLost"],
+    ["exits non-zero", { pods: failed }, "import-1 Failed: ExitCode"],
+    ["exits non-zero after losing the lease", { pods: failed, right: "lost" }, "import-1 Moved: LeaseLost"],
     [
       "stopped because its agent lost the resource",
       { pods: [pod({ phase: "Failed", exit: 143, agent: lostExitCode })] },
@@ -204,20 +200,16 @@ describe("an attempt that holds the resource", () => {
       { pods: [pod({ phase: "Failed", reason: "NodeLost" })] },
       "import-1 Moved: NodeLost",
     ],
-    ["it works, and its lease ran out", { pods: running, right: "expired" }, "import-1 Moved: LeaseExpired"],
+    ["is running with an expired lease", { pods: running, right: "expired" }, "import-1 Moved: LeaseExpired"],
+    ["is running after losing the lease", { pods: running, right: "lost" }, "import-1 Moved: LeaseLost"],
+    ["released the lease and is still shutting down", { pods: running, right: "released" }, "wait"],
     [
-      "it works, and the resource was taken away",
-      { pods: running, right: "lost" },
-      "import-1 Moved: LeaseLost",
-    ],
-    ["it gave the resource back, its pod still ends", { pods: running, right: "released" }, "wait"],
-    [
-      "it gave the resource back before its app started, and waits for another turn",
+      "released the lease before its application started",
       { pods: [pod({})], right: "released", since: { right: 10_000 } },
       "import-1 Moved: NotStarted",
     ],
     [
-      "its pod is gone, its Job says Complete",
+      "its pod is gone, its Job is Complete",
       { jobs: [job("import-1", "Complete")], right: "released" },
       "import-1 Succeeded: Completed",
     ],
@@ -227,12 +219,12 @@ describe("an attempt that holds the resource", () => {
       "import-1 Moved: PodDeleted",
     ],
     [
-      "its pod is gone, its Job has restarted the app until it gave up",
+      "its pod is gone, its Job exceeded the backoff limit",
       { jobs: [exhausted] },
       "import-1 Failed: BackoffLimitExceeded",
     ],
     [
-      "and deletes the pod",
+      "its Job exceeded the backoff limit and is deleting the pod",
       { jobs: [exhausted], pods: [pod({ phase: "Failed", exit: 143, deleted: true })] },
       "import-1 Failed: BackoffLimitExceeded",
     ],
@@ -241,23 +233,23 @@ describe("an attempt that holds the resource", () => {
       { jobs: [job("import-1", undefined, { suspend: true })], right: "released", since: { right: 10_000 } },
       "import-1 Moved: PodDeleted",
     ],
-    ["nothing shows it, but its lease is renewed", {}, "wait"],
-    ["nothing shows it, and its lease ran out", { right: "expired" }, "import-1 Moved: LeaseExpired"],
+    ["has no pod or Job, but renews its lease", {}, "wait"],
+    ["has no pod or Job, and its lease expired", { right: "expired" }, "import-1 Moved: LeaseExpired"],
+    ["has no pod or Job shortly after releasing", { right: "released", since: { right: 4000 } }, "wait 6000"],
     [
-      "nothing shows it since it gave the resource back",
-      { right: "released", since: { right: 4000 } },
-      "wait 6000",
+      "has no pod or Job 10 s after releasing",
+      { right: "released", since: { right: 10_000 } },
+      "import-1 Unknown: EndUnseen",
     ],
-    ["and nothing for 10 s", { right: "released", since: { right: 10_000 } }, "import-1 Unknown: EndUnseen"],
     ["it was cancelled", { pods: running, jobs: [job("import-1")], task: cancelled }, "stop import-1 1"],
     [
-      "and its Job was told so",
+      "it was cancelled, and its Job is being stopped",
       { pods: running, jobs: [job("import-1", undefined, { activeDeadlineSeconds: 1 })], task: cancelled },
       "import-1 Moved: Cancelled",
     ],
     ["it was cancelled, and has no Job", { task: cancelled }, "import-1 Moved: Cancelled, revoked"],
     [
-      "it was cancelled, and has given the resource back",
+      "it was cancelled, and has released the lease",
       { task: cancelled, right: "released" },
       "import-1 Moved: Cancelled",
     ],
@@ -266,10 +258,10 @@ describe("an attempt that holds the resource", () => {
   });
 
   test.each<[string, object, Partial<TaskView["since"]>, string]>([
-    ["within its time", { activeDeadlineSeconds: 60 }, { held: 20_000 }, "wait 40000"],
-    ["over its time", { activeDeadlineSeconds: 60 }, { held: 60_000 }, "stop import-1 1"],
+    ["is within its deadline", { activeDeadlineSeconds: 60 }, { held: 20_000 }, "wait 40000"],
+    ["is past its deadline", { activeDeadlineSeconds: 60 }, { held: 60_000 }, "stop import-1 1"],
     [
-      "over the time that a template from a CronJob gives",
+      "is past the deadline in the Job template",
       { jobTemplate: { spec: { activeDeadlineSeconds: 60 } } },
       { held: 60_000 },
       "stop import-1 1",
@@ -300,37 +292,29 @@ describe("an attempt that holds the resource", () => {
 describe("an attempt that waits for the resource", () => {
   const jobs = [job("import-1")];
   test.each<[string, Given, string]>([
-    ["its Job was made a moment ago", { jobs }, "wait 30000"],
+    ["its Job was just created", { jobs }, "wait 30000"],
     ["its Job still has no pod", { jobs, since: { job: 30_000 } }, "import-1 blocked: PodMissing"],
-    ["its Job has no pod, which is on record", { jobs, since: { job: 60_000 }, task: podMissing }, "wait"],
+    ["its missing pod is already reported", { jobs, since: { job: 60_000 }, task: podMissing }, "wait"],
+    ["its missing pod appears", { jobs, pods: [pod({})], task: podMissing }, "import-1 blocked: undefined"],
     [
-      "its Job has a pod after all",
-      { jobs, pods: [pod({})], task: podMissing },
-      "import-1 blocked: undefined",
-    ],
-    [
-      "its Job is suspended: there is no pod to miss",
+      "its Job is suspended, so no pod is expected",
       { jobs: [job("import-1", undefined, { suspend: true })], since: { job: 60_000 } },
       "wait",
     ],
-    ["its Job is not there", {}, "make import-1"],
-    ["its Job was refused a moment ago", { pauseMs: 20_000 }, "wait 20000"],
-    [
-      "a Job of its name is somebody else's",
-      { jobs: [job("import-1", undefined, {}, "other")] },
-      "make import-1",
-    ],
+    ["its Job does not exist", {}, "make import-1"],
+    ["its Job was just rejected", { pauseMs: 20_000 }, "wait 20000"],
+    ["an unrelated Job has its name", { jobs: [job("import-1", undefined, {}, "other")] }, "make import-1"],
     [
       "its pod was evicted",
       { jobs, pods: [pod({ phase: "Failed", disruption: "Evicted" })] },
       "import-1 Moved: Evicted",
     ],
     [
-      "its gate let nobody in",
+      "its gate container failed",
       { jobs, pods: [pod({ phase: "Failed", gate: 1 })] },
       "import-1 Moved: NotStarted",
     ],
-    ["it skipped its turn", { jobs, pods: done }, "import-1 Moved: NotStarted"],
+    ["it exited without acquiring the resource", { jobs, pods: done }, "import-1 Moved: NotStarted"],
     ["the task is suspended", { jobs, spec: { suspend: true } }, "import-1 Moved: Suspended"],
     ["the task has ended", { jobs, task: { ...waits, state: "Succeeded" } }, "import-1 Moved: NotNeeded"],
   ])("%s", (_name, given, plan) => {
@@ -342,30 +326,34 @@ describe("the next attempt", () => {
   const again: Partial<Task> = { attempts: [over("ExitCode")], reason: "ExitCode" };
   const suspended = job("import-1", undefined, { suspend: true });
   test.each<[string, Given, string]>([
-    ["the first one, at once", {}, "make import-1"],
-    ["after the back-off", { task: again, since: { end: 10_000 } }, "make import-2"],
-    ["not before", { task: again, since: { end: 4000 } }, "wait 6000"],
-    ["at once, where somebody asked for it", { task: { ...again, reason: "Retried" } }, "make import-2"],
+    ["starts immediately if it is the first", {}, "make import-1"],
+    ["starts after the backoff", { task: again, since: { end: 10_000 } }, "make import-2"],
+    ["waits during the backoff", { task: again, since: { end: 4000 } }, "wait 6000"],
+    ["starts immediately after a manual retry", { task: { ...again, reason: "Retried" } }, "make import-2"],
     [
-      "under a number that no Job from elsewhere has had",
+      "skips names used by external Jobs",
       {
         task: { ...again, attempts: [{ ...over("ExitCode"), id: "import-3" }, over("ExitCode")] },
         since: { end: 10_000 },
       },
       "make import-4",
     ],
-    ["none while suspended", { spec: { suspend: true } }, "wait"],
-    ["none without a template: attempts come from outside", { spec: { jobTemplate: undefined } }, "wait"],
-    ["none of a task that is being deleted", { deleted: true }, "wait"],
-    ["none after success", { task: { ...again, state: "Succeeded" }, since: { end: 60_000 } }, "wait"],
-    ["none before somebody has looked", { task: { ...again, state: "NeedsReconciliation" } }, "wait"],
+    ["does not start while the task is suspended", { spec: { suspend: true } }, "wait"],
+    ["does not start without a Job template", { spec: { jobTemplate: undefined } }, "wait"],
+    ["does not start while the task is being deleted", { deleted: true }, "wait"],
     [
-      "none while the last Job is suspended by somebody else: it goes on later",
+      "does not start after success",
+      { task: { ...again, state: "Succeeded" }, since: { end: 60_000 } },
+      "wait",
+    ],
+    ["does not start before reconciliation", { task: { ...again, state: "NeedsReconciliation" } }, "wait"],
+    [
+      "does not start while the last Job is suspended externally",
       { task: again, jobs: [suspended], since: { end: 60_000 } },
       "wait",
     ],
     [
-      "none while the last Job goes on without the pod that was its attempt: the next one is to come",
+      "does not start while the last Job can still replace its pod",
       { task: again, jobs: [job("import-1")], since: { end: 60_000 } },
       "wait",
     ],
@@ -381,13 +369,17 @@ describe("a Job whose attempt has ended", () => {
   const waited = { ...over("Suspended", "Moved"), held: undefined };
   test.each<[string, Given, string]>([
     [
-      "was ended while it waited: stopped",
+      "is stopped if the attempt was withdrawn while waiting",
       { spec, jobs: [job("import-1")], task: { attempts: [waited] } },
       "stop import-1 1",
     ],
-    ["ended itself with a reason as ours: ends by itself", { spec, jobs: [job("import-1")] }, "wait"],
     [
-      "is told so once",
+      "is not stopped if the attempt itself reported DeadlineExceeded",
+      { spec, jobs: [job("import-1")] },
+      "wait",
+    ],
+    [
+      "is stopped only once",
       {
         spec,
         jobs: [job("import-1", undefined, { activeDeadlineSeconds: 1 })],
@@ -395,19 +387,19 @@ describe("a Job whose attempt has ended", () => {
       },
       "wait",
     ],
-    ["ends by itself", { spec, jobs: [job("import-1")], task: { attempts: [over("ExitCode")] } }, "wait"],
     [
-      "has finished: stays as long as its template says",
-      { spec: kept, jobs: finished },
-      "expire import-1 60",
+      "is left to finish after an application failure",
+      { spec, jobs: [job("import-1")], task: { attempts: [over("ExitCode")] } },
+      "wait",
     ],
+    ["gets the template's TTL when it finishes", { spec: kept, jobs: finished }, "expire import-1 60"],
     [
-      "and is told so once",
+      "gets its TTL only once",
       { spec: kept, jobs: [job("import-1", "Failed", { ttlSecondsAfterFinished: 60 })] },
       "wait",
     ],
     [
-      "stays while somebody has to look at it",
+      "gets no TTL while the task needs reconciliation",
       {
         spec: kept,
         jobs: finished,

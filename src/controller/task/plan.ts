@@ -166,7 +166,7 @@ const findObstacle = (
   }
   if (pod?.status?.conditions?.some(({ reason }) => reason === "Unschedulable") === true)
     return { reason: podNotRunning, message: inPod("Unschedulable"), dueMs };
-  const message = `the Job ${attempt.id} has no pod: kubectl describe job ${attempt.id} -n ${namespace} says why`;
+  const message = `the Job ${attempt.id} has no pod: see kubectl describe job ${attempt.id} -n ${namespace}`;
   return work.kind === "gone" && job.spec.suspend !== true
     ? { reason: "PodMissing", message, dueMs }
     : undefined;

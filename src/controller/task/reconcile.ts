@@ -87,7 +87,7 @@ const send = async (
 ): Promise<Exclude<TaskAnswer, { outcome: "unavailable" }>> => {
   const answer = await deps.tasks.send(object.metadata, message, signal);
   if (answer.outcome === "unavailable")
-    throw new Error(`the status of ${keyOf(object.metadata)} was not written: ${answer.message}`);
+    throw new Error(`cannot update the status of ${keyOf(object.metadata)}: ${answer.message}`);
   return answer;
 };
 
@@ -109,7 +109,7 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
   switch (made.outcome) {
     case "ok":
       pause(pauseMs.made);
-      log.info({ task: keyOf(object.metadata), job: id }, "the Job of an attempt was made");
+      log.info({ task: keyOf(object.metadata), job: id }, "created the Job for an attempt");
       if (task.refusal !== undefined) await send(input, { kind: "blocked", id, why: undefined });
       return;
     case "exists": {
@@ -130,14 +130,17 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
       await send(input, {
         kind: "blocked",
         id,
-        why: { reason: "JobRefused", message: `the Job of the next attempt was refused: ${made.message}` },
+        why: {
+          reason: "JobRefused",
+          message: `the API server rejected the next attempt's Job: ${made.message}`,
+        },
       });
       return;
     case "gone":
     case "conflict":
     case "unavailable":
     case "unknown":
-      throw new Error(`the Job ${object.metadata.namespace}/${id} was not made: ${made.message}`);
+      throw new Error(`cannot create Job ${object.metadata.namespace}/${id}: ${made.message}`);
   }
 };
 
@@ -155,7 +158,7 @@ const revoke = async ({ deps, object, lease, signal }: TaskStepInput, why: strin
   const written = await leases.write(resource, lease, forced(lease.view, by, clock.wall()), signal);
   if (written.outcome === "ok") observed.put(resource, written.object);
   else if (written.outcome !== "conflict")
-    throw new Error(`the Lease of ${keyOf(resource)} was not taken away: ${written.message}`);
+    throw new Error(`cannot force-release the Lease of ${keyOf(resource)}: ${written.message}`);
   return written.outcome === "ok";
 };
 
@@ -173,7 +176,7 @@ const readEvidence = async (input: TaskStepInput, { id, held }: TaskAttempt): Pr
     .catch((error: unknown) => wait({ reason: "BoundaryUnreachable", message: messageOf(error) }));
   const { inFlight, evidence } = collectEvidence(readTask(object.status), activity);
   if (!inFlight) return evidence;
-  const message = `${id} has ended, and an effect of ${keyOf(resource)} is still on its way`;
+  const message = `${id} has ended, but a side effect of ${keyOf(resource)} is still in flight`;
   return wait({ reason: "EffectOnItsWay", message });
 };
 
@@ -217,7 +220,7 @@ const apply = async (input: TaskStepInput, plan: Exclude<TaskPlan, { kind: "wait
       const change = { metadata: { uid }, spec: plan.change };
       const patched = await deps.client.patch(jobKind, { namespace, name }, change, signal);
       if (patched.outcome === "ok" || patched.outcome === "gone" || patched.outcome === "conflict") return;
-      throw new Error(`the Job ${namespace}/${name} was not changed: ${patched.message}`);
+      throw new Error(`cannot patch Job ${namespace}/${name}: ${patched.message}`);
     }
   }
 };
@@ -249,7 +252,8 @@ export const reconcileTask = async (
   let latest = seen.object;
   for (let steps = 0; next.kind !== "wait"; steps += 1) {
     const { metadata } = seen.object;
-    if (steps === mostSteps) throw new Error(`${keyOf(metadata)} is not settled after ${steps} steps`);
+    if (steps === mostSteps)
+      throw new Error(`reconciling task ${keyOf(metadata)} did not converge after ${steps} steps`);
     const now = await look(deps, metadata, signal);
     if (now === undefined) return {};
     next = await plan(now);

@@ -184,7 +184,7 @@ describe("a high-water mark", () => {
     await world.ready();
     old.granted = 700n as Token;
     old.holder = alice;
-    await world.until("told", () => world.reasons(process).includes("TokenFloorRaised"), 90_000);
+    await world.until("reported", () => world.reasons(process).includes("TokenFloorRaised"), 90_000);
     expect(await world.store.read(key)).toMatchObject({ ceiling: 700n });
   });
 
@@ -195,7 +195,7 @@ describe("a high-water mark", () => {
     old.granted = (2n ** 40n) as Token;
     old.holder = alice;
     await world.until(
-      "told",
+      "reported",
       async () => (await world.condition("TokensConsistent"))?.reason === "ImplausibleMark",
       90_000,
     );
@@ -211,7 +211,7 @@ describe("a high-water mark", () => {
     const token = await grantAt(world, old, alice);
     old.granted = noToken;
     old.holder = undefined;
-    await world.until("told again", () => old.granted === token, 120_000);
+    await world.until("advanced again", () => old.granted === token, 120_000);
     expect(old.holder).toBe(alice);
     expect((await process.metrics.boundaryMarkRegressionsTotal.get()).values[0]?.value).toBe(1);
   });
@@ -249,7 +249,7 @@ describe("a closed boundary", () => {
     await world.until("closed", async () => (await guarded())?.status === "False", 90_000);
     expect(await guarded()).toMatchObject({
       reason: "BoundaryClosed",
-      message: "[FL018] the boundary lost its past, and cannot be opened: read only",
+      message: "[FL018] the boundary is closed and cannot be reopened: read only",
     });
     await process.stop();
   });
@@ -265,7 +265,7 @@ describe("a closed boundary", () => {
     await world.until("open", () => old.closing === undefined, 90_000);
     expect(old.log.at(-1)).toBe(`reopen ${token} ${alice} timeline-2`);
     expect(old.granted).toBe(token);
-    await world.until("told", () => world.reasons(process).includes("BoundaryReopened"));
+    await world.until("reported", () => world.reasons(process).includes("BoundaryReopened"));
     expect(world.reasons(process)).toContain("BoundaryClosed");
   });
 
@@ -294,7 +294,7 @@ test("reports side effects with an unknown outcome in a condition, event and met
   expect(await world.condition("NeedsReconciliation")).toBeUndefined();
   old.unknown = 2;
   await world.until(
-    "it is said",
+    "condition set",
     async () => (await world.condition("NeedsReconciliation")) !== undefined,
     40_000,
   );
@@ -307,10 +307,10 @@ test("reports side effects with an unknown outcome in a condition, event and met
   const isTold = () => process.told.some(({ reason }) => reason === "EffectUnknown");
   expect(isTold()).toBe(false);
   old.unknown = 3;
-  await world.until("one more is told of", async () => isTold(), 40_000);
+  await world.until("event for the additional effect", async () => isTold(), 40_000);
   old.unknown = 0;
   await world.until(
-    "it is over",
+    "condition cleared",
     async () => (await world.condition("NeedsReconciliation")) === undefined,
     40_000,
   );

@@ -69,7 +69,7 @@ describe("ownership", () => {
     });
     await world.clock.advance(2000);
     await world.release();
-    await world.until("nobody shown", async () => (await world.status())?.holder === undefined);
+    await world.until("no holder shown", async () => (await world.status())?.holder === undefined);
     expect((await world.status())?.transfers).toMatchObject([
       { to: alice, token: "1", reason: "Granted" },
       { from: alice, token: "1", reason: "Released" },
@@ -94,7 +94,7 @@ describe("ownership", () => {
       "token 1 granted to worker-a (Advisory: reduces overlap, does not exclude it)",
       "token 2 granted to worker-b (Advisory: reduces overlap, does not exclude it)",
     ]);
-    expect(world.note(process, "LeaseReleased")).toEqual(["worker-a (token 1) gave the resource back"]);
+    expect(world.note(process, "LeaseReleased")).toEqual(["worker-a (token 1) released the lease"]);
   });
 
   test("keeps the names of holders that acquired and released between reconciles", async () => {
@@ -110,15 +110,15 @@ describe("ownership", () => {
       { from: bob, fromName: "worker-b", token: "2" },
     ]);
     expect(world.note(process, "LeaseReleased")).toEqual([
-      "worker-a (token 1) gave the resource back",
-      "worker-b (token 2) gave the resource back",
+      "worker-a (token 1) released the lease",
+      "worker-b (token 2) released the lease",
     ]);
     await process.stop();
     const next = world.start("two");
     await world.grant("user:c/3", named("worker-c"));
     await world.until("c shown", async () => (await world.status())?.holder?.label === "worker-c");
     expect(world.note(next, "OwnershipTransferred")).toEqual([
-      "from worker-b (token 2), which gave it back, to worker-c (token 3)",
+      "from worker-b (token 2), which released the lease, to worker-c (token 3)",
     ]);
     await next.stop();
   });
@@ -167,9 +167,9 @@ describe("ownership", () => {
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
     await world.clock.advance(2000);
     await world.force("bob: node is on fire");
-    await world.until("nobody shown", async () => (await world.status())?.holder === undefined);
+    await world.until("no holder shown", async () => (await world.status())?.holder === undefined);
     expect(world.note(process, "LeaseForced")[0]).toBe(
-      "taken away from worker-a (token 1) by bob: node is on fire; its work may still run",
+      "the lease of worker-a (token 1) was force-released by bob: node is on fire; the holder may still be running",
     );
     expect((await world.status())?.transfers?.at(-1)).toMatchObject({ from: alice, reason: "Forced" });
   });
@@ -212,7 +212,7 @@ describe("ownership", () => {
     );
     expect(world.writes("one", since)).toEqual({ "update fencedresources/status": 1 });
     expect(world.note(process, "LeaseForced")).toEqual([
-      "taken away from worker-a (token 1) by bob: node is on fire; its work may still run",
+      "the lease of worker-a (token 1) was force-released by bob: node is on fire; the holder may still be running",
     ]);
   });
 
@@ -387,11 +387,11 @@ describe("leadership", () => {
     await world.until("bob shown", async () => (await world.status())?.holder?.identity === bob);
     await world.clock.advance(2000);
     await world.release();
-    await world.until("nobody shown", async () => (await world.status())?.holder === undefined);
+    await world.until("no holder shown", async () => (await world.status())?.holder === undefined);
     await world.clock.advance(2000);
     world.api.fault({ client: "one", resource: "fencedresources/status" }, answerLost);
     await world.grant(alice);
-    await world.until("told", () => world.note(process, "TokenGranted").length > 1);
+    await world.until("reported", () => world.note(process, "TokenGranted").length > 1);
     await world.clock.advance(10_000);
     expect(world.note(process, "TokenGranted")).toHaveLength(2);
   });
@@ -406,7 +406,7 @@ describe("the Lease", () => {
     });
     world.start("one");
     await world.apply();
-    await world.until("told", async () => (await world.condition("LeaseBound")) !== undefined);
+    await world.until("reported", async () => (await world.condition("LeaseBound")) !== undefined);
     const bound = await world.condition("LeaseBound");
     expect(bound).toMatchObject({ status: "False", reason: "ForeignLease" });
     expect(bound?.message).toContain("shop/fenceline-orders");
@@ -456,7 +456,7 @@ describe("the sequence", () => {
     await world.grant(alice);
     await world.apply({ tokens: { floor: "5000" } });
     await world.until("raised", async () => (await world.sequence()).status?.ceiling === "5000");
-    await world.until("told", () => world.note(process, "TokenFloorRaised").length === 1);
+    await world.until("reported", () => world.note(process, "TokenFloorRaised").length === 1);
     expect(world.note(process, "TokenFloorRaised")[0]).toContain("above 5000");
     await world.release();
     expect(await world.grant(bob)).toBe(5001n);
@@ -511,7 +511,7 @@ describe("the sequence", () => {
     const { world } = await makeReadyWorld();
     await world.grant(alice);
     await world.writeSequence({ uid: "another" });
-    await world.until("mended", async () => {
+    await world.until("repaired", async () => {
       return (await world.store.read(key)).state === "open";
     });
     expect(await world.store.read(key)).toMatchObject({ base: 64n + 2n ** 20n, ceiling: 64n + 2n ** 20n });
@@ -521,7 +521,7 @@ describe("the sequence", () => {
     const { world } = await makeReadyWorld();
     await world.writeSequence({ issuer: "another", ceiling: "5" });
     await world.until(
-      "told",
+      "reported",
       async () => (await world.condition("TokensConsistent"))?.reason === "IssuerMismatch",
     );
     expect((await world.sequence()).status).toMatchObject({ issuer: "another", ceiling: "5" });
@@ -534,7 +534,7 @@ describe("the sequence", () => {
     await world.ready();
     expect(await world.grant(alice)).toBe(9_223_372_036_854_775_807n);
     await world.until(
-      "told",
+      "reported",
       async () => (await world.condition("TokensConsistent"))?.reason === "TokensExhausted",
     );
     expect((await world.status())?.tokens).toEqual({
@@ -554,7 +554,7 @@ describe("the sequence", () => {
     await world.clock.advance(3000);
     world.api.restore(backup);
     await world.until(
-      "mended",
+      "repaired",
       async () => {
         const state = await world.store.read(key);
         return state.state === "open" && state.ceiling >= last + 2n ** 20n;
@@ -565,7 +565,7 @@ describe("the sequence", () => {
       const { credit } = (await world.lease()).view;
       return credit !== undefined && credit.ceiling === credit.token;
     });
-    await world.until("told", () => world.note(process, "TokenFloorRaised").length > 0);
+    await world.until("reported", () => world.note(process, "TokenFloorRaised").length > 0);
     await world.clock.advance(60_000);
     expect(world.note(process, "TokenFloorRaised")).toHaveLength(1);
     await world.release();
@@ -577,7 +577,7 @@ describe("the sequence", () => {
     await world.grant(alice);
     await world.until("alice shown", async () => (await world.status())?.holder !== undefined);
     await world.writeSequence({ ceiling: "3" });
-    await world.until("mended", async () => {
+    await world.until("repaired", async () => {
       const state = await world.store.read(key);
       return state.state === "open" && state.ceiling > 64n;
     });
@@ -599,7 +599,7 @@ describe("TokenRegression", () => {
     );
     await world.writeSequence({ ceiling: "3" });
     await world.until(
-      "told",
+      "reported",
       async () => (await world.condition("TokensConsistent"))?.reason === "TokenRegression",
     );
     expect(await world.condition("Ready")).toMatchObject({ status: "False", reason: "TokensNotConsistent" });
@@ -614,7 +614,7 @@ describe("spec and deletion", () => {
     const world = await makeWorld();
     world.start("one");
     await world.apply({ suspend: true });
-    await world.until("told", async () => (await world.condition("Ready"))?.reason === "Suspended");
+    await world.until("reported", async () => (await world.condition("Ready"))?.reason === "Suspended");
     expect((await world.condition("Ready"))?.message).toContain("spec.suspend");
     await world.apply({ suspend: false });
     await world.ready();
@@ -635,7 +635,7 @@ describe("spec and deletion", () => {
         },
       },
     });
-    await world.until("told", async () => (await world.condition("BoundaryGuarded"))?.status === "False");
+    await world.until("reported", async () => (await world.condition("BoundaryGuarded"))?.status === "False");
     expect(await world.condition("BoundaryGuarded")).toMatchObject({ reason: "BoundaryNotSupported" });
     expect(await world.condition("Ready")).toMatchObject({ status: "False", reason: "BoundaryNotGuarded" });
   });
@@ -679,6 +679,6 @@ describe("waiters", () => {
     await world.until("r1 gone", async () => (await world.status())?.waiters === 3, 60_000);
     expect((await world.status())?.waitersByReplica).toEqual({ r2: { count: 3, beat: 2 } });
     await report(world, "r2", null);
-    await world.until("nobody waits", async () => (await world.status())?.waiters === 0);
+    await world.until("no waiters", async () => (await world.status())?.waiters === 0);
   });
 });

@@ -17,7 +17,7 @@ const containers = [{ name: "app", image: "import:1" }];
 const spec = { ttlSecondsAfterFinished: 60, template: { spec: { containers } } };
 const evicted = [{ type: "DisruptionTarget", status: "True", reason: "EvictionByEvictionAPI" }];
 
-test(`${tasksMost} tasks with ${attemptsEach} attempts each: few writes, and objects that stop growing`, {
+test(`${tasksMost} tasks with ${attemptsEach} attempts each keep writes and object sizes bounded`, {
   timeout: isLong ? 3_600_000 : 60_000,
 }, async () => {
   let writes = 0;
@@ -109,7 +109,7 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each: few writes, and obj
   for (const { status } of items)
     expect(status).toMatchObject({ state: "Succeeded", failures: 0, attemptsStarted: attemptsEach });
   console.log(
-    `${tasksMost} tasks, ${attempts} attempts: ${writes / attempts} writes of a task for each, the largest has ${sizes.at(-1)} bytes`,
+    `${tasksMost} tasks, ${attempts} attempts: ${writes / attempts} status writes per attempt, the largest task has ${sizes.at(-1)} bytes`,
   );
   expect(annotatedSizes).toHaveLength(2 * tasksMost);
   expect(Math.max(...annotatedSizes)).toBeLessThan(5_000);

@@ -75,7 +75,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
       if (await check()) return;
       await clock.advance(50);
     }
-    throw new Error(`not so within ${limitMs} ms: ${what}: ${JSON.stringify(await status())}`);
+    throw new Error(`condition not met within ${limitMs} ms: ${what}: ${JSON.stringify(await status())}`);
   };
 
   const jobs = async (): Promise<JobObject[]> => (await admin.list(jobKind, { namespace })).items;
@@ -83,7 +83,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
 
   /** Waits for the Job and creates its pod, which does not hold the resource yet. */
   const pod = async (of: string) => {
-    await until(`there is a Job ${of}`, async () => (await job(of)) !== undefined);
+    await until(`Job ${of} exists`, async () => (await job(of)) !== undefined);
     const made = written(
       await admin.create(podKind, {
         metadata: { name: `${of}-pod`, namespace, labels: { [jobNameLabel]: of, [taskLabel]: ref.name } },

@@ -122,7 +122,7 @@ describe("one task", () => {
   test("is stopped at its deadline while the boundary is unreachable, and reports why the outcome is pending", async () => {
     let isSilent = true;
     const activity = async () => {
-      if (isSilent) throw new Error("the boundary does not answer");
+      if (isSilent) throw new Error("the boundary is unreachable");
       return noActivity;
     };
     const checkpointMs = async () => undefined;
@@ -135,9 +135,9 @@ describe("one task", () => {
     expect(await world.status()).toMatchObject({
       state: "Running",
       reason: "BoundaryUnreachable",
-      conditions: [{ type: "Complete", status: "False", message: "[FL014] the boundary does not answer" }],
+      conditions: [{ type: "Complete", status: "False", message: "[FL014] the boundary is unreachable" }],
     });
-    expect(world.told.at(-1)).toBe("BoundaryUnreachable: the boundary does not answer");
+    expect(world.told.at(-1)).toBe("BoundaryUnreachable: the boundary is unreachable");
     isSilent = false;
     await world.reaches("Pending", 300_000);
     expect(await world.status()).toMatchObject({ reason: "DeadlineExceeded", failures: 1, conditions: [] });
@@ -167,7 +167,7 @@ describe("one task", () => {
   test("is stopped at its active deadline even if the checkpoint query fails", async () => {
     const spec = { jobTemplate: template, progressDeadlineSeconds: 20, activeDeadlineSeconds: 60 };
     const activity = async () => noActivity;
-    const checkpointMs = () => Promise.reject(new Error("the boundary does not answer"));
+    const checkpointMs = () => Promise.reject(new Error("the boundary is unreachable"));
     await using world = await begun(spec, { resources: { activity, checkpointMs } });
     const isStopped = async () => (await world.job("import-1"))?.spec.activeDeadlineSeconds === 1;
     await world.clock.advance(50_000);
@@ -190,7 +190,7 @@ describe("one task", () => {
       choice: { action: "reconcile", outcome: "Succeeded" },
     });
     // The TTL includes the 600 s that the Job has already waited.
-    await world.until("it may go", async () => (await ttl()) === 660);
+    await world.until("TTL set", async () => (await ttl()) === 660);
     expect(await world.status()).toMatchObject({ state: "Succeeded", attemptsStarted: 1 });
   });
 });
@@ -266,8 +266,8 @@ describe("duplicate run prevention", () => {
   });
 
   test.each([
-    ["before its Job is made", requestLost],
-    ["after it was made", answerLost],
+    ["before creating the Job", requestLost],
+    ["after creating the Job", answerLost],
   ])("if the controller stops %s, the next leader resumes the same attempt", async (_when, fault) => {
     const world = await makeTaskWorld();
     world.api.fault({ verb: "create", resource: "jobs", client: "one" }, fault, 100);
@@ -367,7 +367,7 @@ describe("duplicate run prevention", () => {
     const pod = await world.pod("import-1");
     await pod.remove();
     await world.removeJob("import-1");
-    await world.until("it is there again", async () => (await world.jobs()).length === 1);
+    await world.until("Job recreated", async () => (await world.jobs()).length === 1);
     expect(await world.jobs()).toEqual(["import-1"]);
     expect(await world.status()).toMatchObject({ attemptsStarted: 1 });
   });
@@ -419,7 +419,7 @@ describe("Job creation failures", () => {
     await world.clock.advance(29_000);
     expect(await world.status()).toMatchObject({ reason: "Created" });
     await world.clock.advance(600_000);
-    const message = "the Job import-1 has no pod: kubectl describe job import-1 -n shop says why";
+    const message = "the Job import-1 has no pod: see kubectl describe job import-1 -n shop";
     expect(await world.status()).toMatchObject({
       state: "Pending",
       reason: "PodMissing",
@@ -439,7 +439,9 @@ describe("Job creation failures", () => {
     await world.apply();
     await world.pod("import-2");
     expect(await world.job("import-1")).toEqual(before);
-    expect(world.told).toEqual([expect.stringMatching(/^JobRefused: there is a Job import-1 that is not/)]);
+    expect(world.told).toEqual([
+      expect.stringMatching(/^JobRefused: Job import-1 already exists and does not belong/),
+    ]);
     await stop();
   });
 });

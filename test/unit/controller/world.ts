@@ -41,7 +41,7 @@ export const makeWorld = async () => {
       if (await check()) return;
       await clock.advance(50);
     }
-    throw new Error(`not so within ${limitMs} ms: ${what}`);
+    throw new Error(`condition not met within ${limitMs} ms: ${what}`);
   };
 
   const read = async (): Promise<FencedResource> => {
