@@ -130,7 +130,9 @@ test("a trigger that asks for a right which the probe has not is named as what i
   const boundary = boundaryOf(resource);
   expect(await boundary.verify()).toMatchObject({
     outcome: "open",
-    message: expect.stringContaining("grant fenceline_prober what the table's triggers and policies ask for"),
+    message: expect.stringContaining(
+      "grant fenceline_prober the privileges that the table's triggers and policies need",
+    ),
   });
   await db.admin.query("grant insert on public.audit to fenceline_prober");
   expect(await boundary.verify()).toEqual({ outcome: "proven" });

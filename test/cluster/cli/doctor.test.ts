@@ -175,8 +175,8 @@ it("what a database lacks: guard, rights of the controller, of a worker. Each ha
     )
     .toEqual([
       expect.stringMatching(/^stock-.*app may write to public.stock but cannot present a token/),
-      expect.stringMatching(/^bin-.*the boundary does not know this resource/),
-      expect.stringMatching(/^shelf-.*login may not look after the boundary$/),
+      expect.stringMatching(/^bin-.*the boundary has no guard for this resource/),
+      expect.stringMatching(/^shelf-.*database role lacks permission to manage the boundary$/),
       expect.stringMatching(/^stock-.*Fenceline may not read Secret stock-/),
     ]);
   await follow(found);

@@ -136,7 +136,9 @@ describe("what people see", () => {
       "TokenGranted",
       "OwnershipTransferred",
     ]);
-    expect(told.at(-1)?.note).toBe("from worker-a (token 1), which gave it back, to worker-b (token 2)");
+    expect(told.at(-1)?.note).toBe(
+      "from worker-a (token 1), which released the lease, to worker-b (token 2)",
+    );
     const description = await lab.kubectl(["describe", "fr", "orders", "-n", namespace]);
     expect(description).toContain("reduces overlap, does not exclude it");
     expect(description).toContain(

@@ -41,7 +41,7 @@ describe("a resource behind PostgreSQL", () => {
     expect(await world.value(guarded)).toBe("bob");
     await expect
       .poll(() => world.events(resource), soon)
-      .toContainEqual(expect.stringMatching(/^StaleWriteRejected: .*1 write with an old token/));
+      .toContainEqual(expect.stringMatching(/^StaleWriteRejected: .*1 write with a stale token/));
     expect(await world.metric(leading(world), stale)).toBe(before + 1);
     expect(await world.metric(leading(world), missing)).toBeGreaterThan(0);
     const time = expect.stringMatching(/^\d{4}-.*Z$/);

@@ -74,7 +74,7 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
     await expect.poll(() => world.write(guarded, undefined, "nobody"), interval).toBe("FNC02");
     await expect
       .poll(() => world.events(resource), soon)
-      .toContainEqual(expect.stringMatching(/^GuaranteeChanged: the guard stood open and was repaired: /));
+      .toContainEqual(expect.stringMatching(/^GuaranteeChanged: a guard bypass was repaired: /));
   });
 
   it("waits for the Role that the condition names", async ({ expect }) => {

@@ -114,8 +114,10 @@ test("without its ledger a replica is not ready, and says why", async () => {
   const opsPort = /"opsPort":(\d+)/.exec(run.stderr())?.[1];
   const ready = await fetch(`http://127.0.0.1:${opsPort}/readyz`);
   expect(ready.status).toBe(503);
-  expect(await ready.text()).toMatch(/\[-\] ?ledger.*cannot read where the database is: ENOENT/);
-  expect(run.stderr()).toMatch(/cannot read where the database is: ENOENT.*the ledger cannot be used/);
+  expect(await ready.text()).toMatch(/\[-\] ?ledger.*cannot read the database connection settings: ENOENT/);
+  expect(run.stderr()).toMatch(
+    /cannot read the database connection settings: ENOENT.*ledger readiness check failed/,
+  );
 });
 
 const start = async (env: Record<string, string> = {}): Promise<Replica> => {

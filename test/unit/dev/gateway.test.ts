@@ -44,7 +44,7 @@ test("one owner pays, the next is told what that one left, and people find out",
   expect(upstream.arrived).toHaveLength(2);
 
   const described = async () => (await cli(["describe", "shop/orders"], { env: { HOME: home } })).stdout;
-  await expect.poll(described).toMatch(/NeedsReconciliation .*1 effect was sent, and nobody knows/);
+  await expect.poll(described).toMatch(/NeedsReconciliation .*1 effect was sent with an unknown outcome/);
   expect((await effects("list")).stdout).toMatch(/shop\/orders +POST:charges\/2 +unknown +1 +1 /);
   expect((await effects("show", "shop/orders", "POST:charges/1")).stdout).toContain("ch_1");
   const decide = ["shop/orders", "POST:charges/2", "--outcome", "succeeded", "--reason", "in their books"];
