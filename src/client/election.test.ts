@@ -24,7 +24,7 @@ const failureOf = (work: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 
-it("campaigns again after a loss, with a new attempt, and never while the work before goes on", async () => {
+it("campaigns with a new attempt after a loss, but only once the previous work has settled", async () => {
   const { clock, coordinator, client, stop } = bench();
   const tokens: bigint[] = [];
   const slow = Promise.withResolvers<void>();
@@ -62,7 +62,7 @@ it("campaigns again after a loss, with a new attempt, and never while the work b
   expect(coordinator.calls.at(-1)).toMatchObject({ verb: "release", token: 3n });
 });
 
-it("waits for ever, also for a coordinator that does not answer, and ends with its signal", async () => {
+it("waits indefinitely, even for an unreachable coordinator, until the signal is aborted", async () => {
   const { clock, coordinator, client, stop } = bench();
   coordinator.answers.acquire = () =>
     coordinator.count("acquire") % 2 === 0 ? problemOf("busy") : { silent: "connection refused" };
@@ -74,7 +74,7 @@ it("waits for ever, also for a coordinator that does not answer, and ends with i
   expect([led, clock.pending()]).toEqual([false, 0]);
 });
 
-it("resolves where the work breaks off by its signal, and releases", async () => {
+it("releases the lease and resolves when the work is aborted by its signal", async () => {
   const { coordinator, client, stop } = bench();
   const campaign = lead(
     client,
@@ -91,7 +91,7 @@ it("resolves where the work breaks off by its signal, and releases", async () =>
   expect(coordinator.count("release")).toBe(1);
 });
 
-it("ends with the work of the leader, and with what it threw", async () => {
+it("settles with the result or error of the leader's work", async () => {
   const { coordinator, client, stop } = bench();
   await lead(client, "shop/leader", async () => {}, stop);
   const failed = new Error("of the work");
@@ -104,7 +104,7 @@ it("ends with the work of the leader, and with what it threw", async () => {
   });
 });
 
-it("begins no campaign when it is over already", async () => {
+it("does not campaign if the signal is already aborted", async () => {
   const { coordinator, client } = bench();
   await lead(client, "shop/leader", async () => {}, { signal: AbortSignal.abort() });
   expect(coordinator.calls).toEqual([]);

@@ -55,7 +55,7 @@ describe("acquire", () => {
     expect([coordinator.count("release"), clock.pending()]).toEqual([1, 0]);
   });
 
-  it("gives token and guarantee, renews until the release, and asks nothing more", async () => {
+  it("returns the token and guarantee, and renews until the lease is released", async () => {
     const { clock, coordinator, client } = bench();
     coordinator.answers.acquire = () => grantOf(41n, { guarantee: "Fenced", openEffects: 2 });
     const holding = await acquire(client, "shop/orders");
@@ -75,7 +75,7 @@ describe("acquire", () => {
     expect(holding.lost.aborted).toBe(false);
   });
 
-  it("tells what stands in the way, once, where nobody else holds it", async () => {
+  it("calls onTrouble once when something other than a holder delays the grant", async () => {
     const { clock, coordinator, client } = bench();
     coordinator.answers.acquire = () => problemOf("not_ready", { detail: "there is no table orders" });
     const told: string[] = [];
@@ -87,7 +87,7 @@ describe("acquire", () => {
     await (await acquired).release();
   });
 
-  it("says by its class why there is no right, and what a program should exit with", async () => {
+  it("maps each failure to its error class and exit code", async () => {
     const { clock, coordinator, client } = bench();
     coordinator.answers.acquire = () => problemOf("busy", { holder: "pod:1/2" });
     const busy = await failureOf(acquire(client, "shop/orders", { waitMs: 0 }));
@@ -119,7 +119,7 @@ describe("acquire", () => {
     expect(await waiting).toBe("enough");
   });
 
-  it("asks for nothing by a name without a namespace, or by an address that is not https", async () => {
+  it("rejects a name without a namespace and a non-HTTPS URL before sending a request", async () => {
     const { coordinator, client } = bench();
     expect(await failureOf(acquire(client, "orders"))).toBeInstanceOf(TypeError);
     expect(coordinator.calls).toEqual([]);
@@ -130,7 +130,7 @@ describe("acquire", () => {
 });
 
 describe("withHolding", () => {
-  it("gives back after the work, whether it succeeded or failed", async () => {
+  it("releases the lease whether the work succeeds or fails", async () => {
     const { coordinator, client } = bench();
     expect(await withHolding(client, "shop/orders", async ({ token }) => token + 1n)).toBe(42n);
     expect(coordinator.count("release")).toBe(1);
@@ -139,7 +139,7 @@ describe("withHolding", () => {
     expect(coordinator.count("release")).toBe(2);
   });
 
-  it("aborts the work on loss, waits for its end, and rejects although it succeeded", async () => {
+  it("aborts the work on loss, awaits it, and rejects even if it succeeds", async () => {
     const { clock, coordinator, client } = bench();
     const finish = Promise.withResolvers<string>();
     let told: unknown;
@@ -164,7 +164,7 @@ describe("withHolding", () => {
     expect(exitCodeOf(error)).toBe(4);
   });
 
-  it("a process that was suspended past its deadline has lost, before any timer has fired", async () => {
+  it("detects a loss after a suspension past the deadline, before any timer fires", async () => {
     const { clock, coordinator, client } = bench();
     const failed = new Error("of the work");
     const error = await failureOf(
@@ -178,18 +178,18 @@ describe("withHolding", () => {
     expect(coordinator.count("release")).toBe(1);
   });
 
-  it("rejects where only the release tells that the right had gone before", async () => {
+  it("rejects when the release reveals that the lease was already lost", async () => {
     const { coordinator, client } = bench();
     coordinator.answers.release = () => ({ value: { released: false, reason: "superseded" } });
     const error = await failureOf(withHolding(client, "shop/orders", async () => "done"));
     expect(error).toMatchObject({ name: "HoldLost", reason: "superseded" });
   });
 
-  it("a release without an answer takes nothing from work that was done", async () => {
+  it("returns the work's result when the release gets no response", async () => {
     const { clock, coordinator, client } = bench();
     coordinator.answers.release = () => ({ silent: "reset" });
     expect(await withHolding(client, "shop/orders", async () => "done")).toBe("done");
-    // Nor does a deadline that passes while it is asked.
+    // The result also stands if the deadline passes during the release.
     coordinator.answers.release = () => {
       clock.suspend(60_000);
       return { silent: "reset" };
@@ -197,7 +197,7 @@ describe("withHolding", () => {
     expect(await withHolding(client, "shop/orders", async () => "done")).toBe("done");
   });
 
-  it("aborts the work with the caller's signal, gives back, and keeps the result", async () => {
+  it("passes the caller's abort to the work, releases the lease and returns the result", async () => {
     const { coordinator, client } = bench();
     const stop = new AbortController();
     const work = async ({ lost }: { lost: AbortSignal }, signal: AbortSignal) => {
@@ -211,7 +211,7 @@ describe("withHolding", () => {
     expect(coordinator.count("release")).toBe(1);
   });
 
-  it("begins nothing when the signal is aborted by the time of the grant", async () => {
+  it("does not start the work if the signal is aborted when the grant arrives", async () => {
     const { coordinator, client } = bench();
     const stop = new AbortController();
     coordinator.answers.acquire = () => {
@@ -225,7 +225,7 @@ describe("withHolding", () => {
   });
 });
 
-it("a refused stale token ends a program with 5, whoever threw it, and anything unknown with 1", () => {
+it("exitCodeOf returns 5 for a driver's stale token error and 1 for unknown errors", () => {
   const raw = Object.assign(new DatabaseError("stale_fencing_token", 0, "error"), { code: "FNC01" });
   expect([raw, new Error("other"), undefined, "text"].map(exitCodeOf)).toEqual([5, 1, 1, 1]);
 });

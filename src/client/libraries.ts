@@ -13,7 +13,7 @@ import type { ClientBase } from "pg";
 
 type Work<Transaction> = (transaction: Transaction) => Promise<never>;
 
-/** What a library gives to those who work in a transaction of `Database`. */
+/** The transaction object that the library of `Database` passes to its callback. */
 export type TransactionOf<Database> = Database extends ClientBase
   ? Database
   : Database extends { $transaction: (work: Work<infer Transaction>, ...more: never) => unknown }
@@ -32,14 +32,14 @@ export type TransactionOf<Database> = Database extends ClientBase
           : never;
 
 export interface TransactionLibrary {
-  /** Runs `work` in a transaction; commits it, or rolls it back where `work` rejects. */
+  /** Runs `work` in a transaction and commits it, or rolls back if `work` rejects. */
   transaction: (work: (transaction: object) => Promise<void>) => Promise<unknown>;
   execute: (transaction: object, text: string) => Promise<unknown>;
 }
 
 const can = (value: object, method: string): boolean => typeof Reflect.get(value, method) === "function";
 
-/** Calls a method that the shape has. */
+/** Calls a method that is known to exist. */
 const call = (value: object, method: string, ...args: readonly unknown[]): unknown =>
   Reflect.apply(Reflect.get(value, method) as (...args: readonly unknown[]) => unknown, value, args);
 

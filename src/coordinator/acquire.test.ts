@@ -13,7 +13,7 @@ const start = async (spec: object = {}) => {
 };
 
 describe("acquire", () => {
-  it("grants a free resource, and the Lease says it to everybody", async () => {
+  it("grants a free resource and records the holder in the Lease", async () => {
     const { world, one } = await start();
     expect(await one.acquire(a)).toEqual({
       outcome: "granted",
@@ -36,17 +36,17 @@ describe("acquire", () => {
     expect(view.credit).toEqual({ uid: view.uid, token: 1n, ceiling: 64n });
   });
 
-  it("answers a first term of 15 s at most, and the whole duration from the first renewal on", async () => {
+  it("limits the initial lease to 15 s and grants the full duration on renewal", async () => {
     const { world, one } = await start({ lease: { durationSeconds: 120, renewIntervalSeconds: 40 } });
     expect(await one.acquire(a)).toMatchObject({ leaseDurationMs: 15_000, renewAfterMs: 5_000 });
     expect((await world.lease()).view.durationSeconds).toBe(15);
     expect(await one.renew(a, 1n)).toMatchObject({ leaseDurationMs: 120_000, renewAfterMs: 40_000 });
     expect((await world.lease()).view.durationSeconds).toBe(120);
-    // A grant whose answer was lost blocks nobody for longer, but a repeated acquire is a renewal.
+    // The limit bounds how long a lost grant blocks others. A repeated acquire counts as a renewal.
     expect(await one.acquire(a)).toMatchObject({ leaseDurationMs: 120_000, token: 1n });
   });
 
-  it("repeated by the same attempt is a renewal: one write, the same grant, another time", async () => {
+  it("treats a repeated acquire as a renewal: one write, the same token and a new renewTime", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const before = (await world.lease()).view.renewTime;
@@ -58,7 +58,7 @@ describe("acquire", () => {
     expect(transitions).toBe(1);
   });
 
-  it("refuses an attempt that has ended: a new acquisition is a new attempt", async () => {
+  it("rejects an attempt that has ended and accepts a new one", async () => {
     const { one } = await start();
     await one.acquire(a);
     await one.release(a, 1n);
@@ -66,7 +66,7 @@ describe("acquire", () => {
     expect(await one.acquire(caller("a", "2"))).toMatchObject({ outcome: "granted", token: 2n });
   });
 
-  it("refuses an attempt that another identity made, while it lives and when it has ended", async () => {
+  it("denies use of another identity's attempt, whether active or ended", async () => {
     const { one } = await start();
     await one.acquire(a);
     const thief = { identity: "pod:thief", attempt: a.attempt };
@@ -77,7 +77,7 @@ describe("acquire", () => {
     expect(await one.acquire(thief)).toMatchObject({ code: "forbidden" });
   });
 
-  it("says who is in the way, and how many come first on this replica", async () => {
+  it("reports the holder and the number of earlier waiters on this replica", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     expect(await one.acquire(b)).toMatchObject({
@@ -86,19 +86,19 @@ describe("acquire", () => {
     });
     const waiting = one.acquire(b, { waitMs: 1_000 });
     expect(await one.acquire(c)).toMatchObject({ code: "busy", extras: { aheadOnThisReplica: 1 } });
-    // A single question leaves no seat behind.
+    // A request that does not wait leaves no queue entry.
     expect(one.coordinator.waiting(world.orders)).toBe(1);
     await world.within(waiting, 1_000);
   });
 
-  it("knows no resource that was never applied, and makes nothing for it", async () => {
+  it("rejects an unknown resource without creating a Lease", async () => {
     const { world, one } = await start();
     const nowhere = { namespace: "shop", name: "nowhere" };
     expect(await one.acquire(a, {}, nowhere)).toMatchObject({ code: "unknown_resource" });
     expect(await world.leases.get(nowhere)).toBeUndefined();
   });
 
-  it("makes a missing Lease without holder and credit first", async () => {
+  it("creates a missing Lease without a holder or token range before granting it", async () => {
     const { world, one } = await start();
     await world.removeLease();
     await world.settle();
@@ -108,7 +108,7 @@ describe("acquire", () => {
     expect(made?.request.body).not.toMatch(/holderIdentity|credit-uid|fenceline.dev\/token/);
   });
 
-  it("leaves a Lease alone that is not ours, and says what to do", async () => {
+  it("reports a foreign Lease without modifying it", async () => {
     const { world, one } = await start();
     await world.removeLease();
     const foreign = {
@@ -123,7 +123,7 @@ describe("acquire", () => {
     expect((await world.lease()).object.spec.holderIdentity).toBe("me");
   });
 
-  it("grants nothing while the resource is suspended; who holds goes on", async () => {
+  it("grants no new lease while suspended, but lets the holder renew", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.change({ suspend: true });
@@ -138,7 +138,7 @@ describe("acquire", () => {
     expect(await one.acquire(b)).toMatchObject({ outcome: "granted", token: 2n });
   });
 
-  it("grants nothing to whom waited when it was suspended", async () => {
+  it("rejects existing waiters once the resource is suspended", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const waiting = one.acquire(b, { waitMs: 20_000 });
@@ -151,7 +151,7 @@ describe("acquire", () => {
     });
   });
 
-  it("serves no Lease of a later format", async () => {
+  it("rejects every operation on a Lease with a newer format", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const { object } = await world.lease();
@@ -171,7 +171,7 @@ describe("acquire", () => {
 });
 
 describe("waiting", () => {
-  it("first in, first out: a release reaches the head at once", async () => {
+  it("grants to waiters in FIFO order immediately after a release", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const order: string[] = [];
@@ -191,7 +191,7 @@ describe("waiting", () => {
     expect(order).toEqual(["b-1 granted", "c-1 granted"]);
   });
 
-  it("a release, a take-away and a deletion through another replica reach the head by watch", async () => {
+  it("grants to the first waiter when the watch shows a release on another replica", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     await one.acquire(a);
@@ -201,7 +201,7 @@ describe("waiting", () => {
     expect(await world.within(second, 100)).toMatchObject({ outcome: "granted", token: 2n });
   });
 
-  it("ends busy at its time, and keeps the place in the queue 5 s for the same attempt", async () => {
+  it("returns busy on timeout and keeps the attempt's queue position for 5 s", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const first = one.acquire(b, { waitMs: 2_000 });
@@ -253,7 +253,7 @@ describe("waiting", () => {
     expect(await one.acquire(b)).toMatchObject({ outcome: "granted" });
   });
 
-  it("whoever has the right already does not stand in line for it", async () => {
+  it("lets the current holder bypass the queue", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const second = one.acquire(b, { waitMs: 30_000 });
@@ -263,7 +263,7 @@ describe("waiting", () => {
     await world.within(second, 100);
   });
 
-  it("whoever turns out to have it, by a watch that was late, is answered at once", async () => {
+  it("responds to a queued attempt as soon as a delayed watch shows it as the holder", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     world.api.watches.silence("two");
@@ -278,7 +278,7 @@ describe("waiting", () => {
     await world.within(queued, 60_000);
   });
 
-  it("too many for one identity, or for one resource, are overloaded", async () => {
+  it("returns overloaded above the waiter limit per identity or resource", async () => {
     const world = await makeWorld();
     await world.declare();
     const one = await world.replica("one", { limits: { perResource: 4, perIdentity: 2, total: 100 } });
@@ -306,7 +306,7 @@ describe("waiting", () => {
     ]);
   });
 
-  it("a caller that went away is granted nothing, and delays no other", async () => {
+  it("skips a disconnected caller without delaying other waiters", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const gone = new AbortController();
@@ -319,7 +319,7 @@ describe("waiting", () => {
     expect(await world.within(third, 0)).toMatchObject({ outcome: "granted", token: 2n });
   });
 
-  it("when the replica drains, waiters are sent elsewhere at once, and renewals go on", async () => {
+  it("rejects waiters immediately while draining, but still serves renewals and releases", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const second = one.acquire(b, { waitMs: 30_000 });

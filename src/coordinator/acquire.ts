@@ -1,16 +1,19 @@
 /**
- * One try to acquire: read the Lease, choose a token, commit, advance the boundary, answer.
+ * One acquire try: (1) read the Lease, (2) choose a token, (3) commit, (4) advance the boundary, then respond.
  *
- * | after | Lease write | boundary | result |
- * | --- | --- | --- | --- |
- * | step 1 | – | – | mine → renew, then step 4 · busy, ended, forbidden, not ready → answered · free → step 2 |
- * | step 2 | – | – | no tokens → answered |
- * | step 3 | ok | – | step 4 |
- * | | conflict, gone | – | again from step 1 (the token is a gap) |
- * | | unknown | – | read fresh: names us under the same boundary → step 4 with *its* token; else again |
- * | step 4 | | ok | answered |
- * | | | refused | read fresh: not ours → lost; other token → step 4; same → the Lease went back: a token above the mark |
- * | | | closed, unknown | answered as such; the commit stands, the same attempt asks again |
+ * | After | Result | Next |
+ * | --- | --- | --- |
+ * | step 1 | held by this attempt | renew, then step 4 |
+ * | | busy, ended, forbidden, not ready | respond |
+ * | | free | step 2 |
+ * | step 2 | no token available | respond |
+ * | step 3 | ok | step 4 |
+ * | | conflict, gone | step 1; the token becomes a gap |
+ * | | unknown | uncached read: same attempt and boundary → step 4 with the Lease's token; otherwise retry |
+ * | step 4 | ok | respond |
+ * | | rejected | uncached read: other holder → lost; other token → step 4 |
+ * | | | same token → the Lease was rolled back: commit a token above the high-water mark |
+ * | | closed, unknown | return the error; the commit stands, and the same attempt retries |
  */
 import { claim, renewed, validCredit } from "../core/lease.ts";
 import { takeableAt } from "../core/observation.ts";
@@ -22,7 +25,7 @@ import { commitGrant } from "./commit.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
 import { type CachedLease, readFresh, termAfter } from "./lease-cache.ts";
 
-/** One try, from step 1 on. Throws a KubeError where the API server does not answer a read. */
+/** Runs one try from step 1. Throws KubeError if a read from the API server fails. */
 export const tryAcquire = async (deps: CoordinatorDeps, acquisition: Acquisition): Promise<AcquireStep> => {
   const { resource, me } = acquisition;
   const cached = deps.cache.isSynced(resource) ? deps.cache.get(resource) : undefined;
@@ -55,7 +58,7 @@ export const tryAcquire = async (deps: CoordinatorDeps, acquisition: Acquisition
   }
 };
 
-/** A Lease without valid credit may be taken at once only if the sequence never granted a token. */
+/** A Lease without a valid token range is free immediately only if the sequence never granted a token. */
 const neverGranted = async (
   deps: CoordinatorDeps,
   resource: ResourceSpec,
@@ -64,7 +67,7 @@ const neverGranted = async (
   if (known.lease.view.unclean || validCredit(known.lease.view) !== undefined) return false;
   const sequence = await deps.storeOf(resource)?.read(keyOf(resource));
   if (sequence?.state === "open") return sequence.ceiling === sequence.base;
-  // Not open: reserving a token will refuse with the reason. No answer: never taken for free.
+  // If the sequence is not open, reserving a token fails with the reason. An unavailable store proves nothing.
   return sequence?.state !== "unavailable";
 };
 
@@ -114,7 +117,7 @@ const takeOrWait = async (
   return commitGrant(deps, { ...acquisition, ...bound }, known, until);
 };
 
-/** A repeated acquire is a renewal: the caller counts its term from the request it sent last, so the term must move. */
+/** A repeated acquire must renew the Lease, because the caller measures the lease duration from its latest request. */
 const renewOwn = async (
   deps: CoordinatorDeps,
   acquisition: Acquisition,

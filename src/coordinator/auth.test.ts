@@ -9,7 +9,7 @@ interface Sent {
   body: { spec: Record<string, unknown> };
 }
 
-/** An API server that answers reviews by `answers`, and counts them. */
+/** A fake API server that records review requests and responds using `answers`. */
 const setup = (answers: (sent: Sent) => unknown, before = async () => {}) => {
   const clock = makeFakeClock();
   const sent: Sent[] = [];
@@ -51,13 +51,13 @@ const who = async (auth: Auth, bearer: string): Promise<Principal> => {
 };
 
 describe("authenticate", () => {
-  it("knows a pod by its uid, so that a pod of the same name is another holder", async () => {
+  it("identifies a pod by UID, so a recreated pod is a different holder", async () => {
     const { auth, sent } = setup(() => accepted());
     expect(await who(auth, "opaque")).toMatchObject({ identity: "pod:pod-1", pod: "worker-0" });
     expect(sent[0]?.body.spec).toEqual({ token: "opaque", audiences: ["fenceline"] });
   });
 
-  it("knows everybody else by a hash that tells two accounts of one name apart", async () => {
+  it("identifies other users by a hash that distinguishes accounts with the same name", async () => {
     const identities = ["sa-1", "sa-2"].map(async (uid) => {
       const { auth } = setup(() => accepted({ username: "system:serviceaccount:shop:worker", uid }));
       return (await who(auth, "opaque")).identity;
@@ -74,25 +74,25 @@ describe("authenticate", () => {
     ["an oversized bearer", `Bearer ${"x".repeat(8193)}`],
     ["another audience", `Bearer ${jwt({ aud: ["https://kubernetes.default.svc"] })}`],
     ["an expired token", `Bearer ${jwt({ aud: "fenceline", exp: 1 })}`],
-  ])("refuses %s without asking anybody", async (_case, header) => {
+  ])("rejects %s without a TokenReview", async (_case, header) => {
     const { auth, sent } = setup(() => accepted());
     expect(await auth.authenticate(header, address)).toMatchObject({ code: "unauthenticated" });
     expect(sent).toEqual([]);
   });
 
-  it("lets the API server judge a token whose expiry is a matter of clocks", async () => {
+  it("sends a TokenReview for a token that expired within the allowed clock skew", async () => {
     const { auth, clock, sent } = setup(() => accepted());
     const now = Number(clock.wall() / 1_000_000n);
     await who(auth, jwt({ aud: ["fenceline"], exp: now - 30 }));
     expect(sent).toHaveLength(1);
   });
 
-  it("refuses what an authenticator without audiences accepts", async () => {
+  it("rejects a token whose TokenReview lists no audiences", async () => {
     const { auth } = setup(() => ({ status: { authenticated: true, user: podUser } }));
     expect(await auth.authenticate("Bearer opaque", address)).toMatchObject({ code: "unauthenticated" });
   });
 
-  it("asks once a minute for who was accepted, once in 5 s for who was not, and once for many at a time", async () => {
+  it("caches successes for 60 s and failures for 5 s, and shares concurrent reviews", async () => {
     let good = true;
     const { auth, clock, sent } = setup(() =>
       good ? accepted() : { status: { authenticated: false, error: "unknown token" } },
@@ -111,7 +111,7 @@ describe("authenticate", () => {
     expect(sent).toHaveLength(3);
   });
 
-  it("asks for one address 64 questions at a time, so that a flood of new tokens keeps no other caller waiting", async () => {
+  it("limits concurrent reviews to 64 per address, so a flood does not delay other callers", async () => {
     const gates: (() => void)[] = [];
     const { auth, sent } = setup(
       () => accepted(),
@@ -132,7 +132,7 @@ describe("authenticate", () => {
     expect(sent).toHaveLength(201);
   });
 
-  it("answers unavailable when the API server is away, and asks again next time", async () => {
+  it("throws KubeError when the API server is unreachable, and does not cache the failure", async () => {
     const { auth, sent } = setup(({ path }) => {
       if (sent.length === 1) throw new TransportError(true, "unreachable", `${path}: reset`);
       return accepted();
@@ -145,7 +145,7 @@ describe("authenticate", () => {
 describe("authorize", () => {
   const shop = { namespace: "shop", name: "orders" };
 
-  it("asks for the verb on the very resource, and remembers the answer", async () => {
+  it("checks the verb on the named resource and caches the result", async () => {
     const { auth, sent, clock } = setup(({ path, body }) =>
       path.includes("tokenreviews")
         ? accepted()

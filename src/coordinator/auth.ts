@@ -27,40 +27,41 @@ import { makeLimitEach } from "../runtime/limit-each.ts";
 import { parseTime } from "../runtime/microtime.ts";
 import { makeTtlCache } from "./ttl-cache.ts";
 
-/** A caller that proved who it is. */
+/** An authenticated caller. */
 export interface Principal {
-  /** `pod:<uid>` where the token is bound to a pod, else `user:<hash>`: what an attempt belongs to. */
+  /** The owner of an attempt: `pod:<uid>` for a pod-bound bearer token, otherwise `user:<hash>`. */
   identity: string;
   user: ReviewedUser;
-  /** Name of the pod, where there is one. */
+  /** Pod name, if the bearer token is bound to a pod. */
   pod: string | undefined;
 }
 
 export interface Auth {
   /**
-   * The caller behind an Authorization header that came from `address`, or the answer to give. Throws a KubeError where
-   * nobody knows.
+   * Returns the caller for an Authorization header sent from `address`, or an error response.
+   *
+   * @throws KubeError if the API server is unavailable.
    */
   authenticate(header: string | undefined, address: string): Promise<Principal | Problem>;
-  /** Undefined where the caller may; else the answer to give. */
+  /** Returns undefined if access is allowed, otherwise an error response. */
   authorize(who: Principal, verb: Verb | "get", resource: ResourceName): Promise<Problem | undefined>;
 }
 
-/** How long answers of the API server are cached, granted or not, and how many of each kind. */
+/** TTLs of positive and negative review results, and the size of each cache. */
 const yesMs = 60_000;
 const noMs = 5_000;
 const remembered = 10_000;
 
 /**
- * Questions to the API server at a time, for each address and for each caller that is known. It serves all that we ask
- * out of one share, renewals too: a stranger with ever new tokens must not use it up.
+ * Maximum concurrent reviews per source address and per authenticated caller. Reviews share API server capacity with
+ * renewals, so a client that keeps sending new bearer tokens must not exhaust it.
  */
 const questionsEach = 64;
 
-/** Longest bearer that is looked at. Projected tokens have under 2,000 characters. */
+/** Maximum bearer token length. Projected tokens have fewer than 2,000 characters. */
 const bearerMax = 8192;
 
-/** What the clocks of issuer and coordinator may differ by before a token counts as expired here. */
+/** Clock skew tolerated between the issuer and the coordinator when checking expiry locally. */
 const skewSeconds = 60n;
 
 const digest = (...parts: readonly string[]): string =>
@@ -78,7 +79,7 @@ const claimsOf = (bearer: string) => {
   }
 };
 
-/** Refuses a bearer token for what it says itself (length, audience, expiry), without a TokenReview. */
+/** Rejects a bearer token by its length, audience or expiry, without a TokenReview. */
 const refusedUnasked = (bearer: string, clock: Clock): Problem | undefined => {
   if (bearer.length > bearerMax)
     return unauthenticated(`the bearer token is longer than ${bearerMax} characters`);
@@ -149,7 +150,7 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
       return unauthenticated(
         `the API server does not accept the bearer token: ${status.error ?? "it is not valid"}`,
       );
-    // An authenticator that knows no audiences answers none: what it accepts may be meant for anybody.
+    // An authenticator without audience support returns none, so the token may be intended for another service.
     if (!status.audiences.includes(audience))
       return unauthenticated(`the bearer token is not for the audience ${audience}: ask for one that is`);
     return principalOf(status.user);

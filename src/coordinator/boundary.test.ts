@@ -1,4 +1,4 @@
-/** Step 4: no path hands out a token that the boundary of that very Lease version does not know. */
+/** Acquire step 4: a token is returned only after the boundary recorded in that Lease version has advanced to it. */
 import { describe, expect, it } from "vitest";
 import { answerLost, requestLost } from "../../test/harness/in-memory/faults.ts";
 import { caller, fakeBoundarySpec, makeWorld } from "../../test/harness/in-memory/world.ts";
@@ -21,8 +21,8 @@ const start = async (boundary: object = {}) => {
 
 const notGuarded = { code: "not_ready", extras: { condition: "BoundaryGuarded/BoundaryNotInstalled" } };
 
-describe("every path that hands out a token advances the boundary first", () => {
-  it("the first answer: after the commit, before the answer", async () => {
+describe("advancing the boundary", () => {
+  it("advances after the commit and before the response", async () => {
     const { world, one, boundary } = await start();
     boundary.meanwhile(async () => {
       expect((await world.lease()).view).toMatchObject({ holder: "pod:a/a-1", credit: { token: 1n } });
@@ -37,7 +37,7 @@ describe("every path that hands out a token advances the boundary first", () => 
     expect(boundary.mark()).toBe(1n);
   });
 
-  it("with the effects that owners before may have left: counted after it, and not waited for in vain", async () => {
+  it("counts unresolved side effects after the advance, and grants even without a count", async () => {
     const { one, boundary } = await start();
     boundary.boundary.openEffects = async () => ({
       open: boundary.mark() === 1n ? 3 : 0,
@@ -49,7 +49,7 @@ describe("every path that hands out a token advances the boundary first", () => 
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", openEffects: undefined });
   });
 
-  it("a repeated attempt", async () => {
+  it("advances on a repeated acquire", async () => {
     const { one, boundary } = await start();
     await one.acquire(a);
     boundary.rewind(t(0));
@@ -57,7 +57,7 @@ describe("every path that hands out a token advances the boundary first", () => 
     expect(boundary.mark()).toBe(1n);
   });
 
-  it("a repeated attempt at another replica, after the first one died between commit and answer", async () => {
+  it("advances on another replica when the first one dies after the commit", async () => {
     const { world, one, boundary } = await start();
     const two = await world.replica("two");
     boundary.meanwhile(async () => {
@@ -70,14 +70,14 @@ describe("every path that hands out a token advances the boundary first", () => 
     expect(boundary.mark()).toBe(1n);
   });
 
-  it("a commit whose answer was lost", async () => {
+  it("advances when the response to the commit is lost", async () => {
     const { world, one, boundary } = await start();
     world.api.fault(leaseWrite, answerLost);
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: 1n, advanced: true });
     expect(boundary.calls).toEqual(["1 pod:a/a-1"]);
   });
 
-  it("a repeated attempt whose renewal was lost", async () => {
+  it("advances on a repeated acquire whose Lease write is lost", async () => {
     const { world, one, boundary } = await start();
     await one.acquire(a);
     boundary.rewind(t(0));
@@ -86,7 +86,7 @@ describe("every path that hands out a token advances the boundary first", () => 
     expect(boundary.mark()).toBe(1n);
   });
 
-  it("but not a plain renewal: it hands out nothing", async () => {
+  it("does not advance on a renewal or release", async () => {
     const { one, boundary } = await start();
     await one.acquire(a);
     expect(await one.renew(a, 1n)).toMatchObject({ outcome: "renewed" });
@@ -94,14 +94,14 @@ describe("every path that hands out a token advances the boundary first", () => 
     expect(boundary.calls).toHaveLength(1);
   });
 
-  it("and with OnFirstWrite none: advanced is false, and the answer says so", async () => {
+  it("does not advance with OnFirstWrite, and returns advanced: false", async () => {
     const { one, boundary } = await start({ advance: "OnFirstWrite" });
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", advanced: false });
     expect(boundary.calls).toEqual([]);
   });
 });
 
-describe("the boundary does not say yes", () => {
+describe("a failed boundary advance", () => {
   for (const fault of ["request-lost", "answer-lost"] as const)
     it(`no answer (${fault}): outcome unknown, the commit stands, the same attempt gets the same token`, async () => {
       const { world, one, boundary } = await start();
@@ -115,7 +115,7 @@ describe("the boundary does not say yes", () => {
       expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: 1n, advanced: true });
     });
 
-  it("closed: says so, the commit stands, and advance never opens", async () => {
+  it("returns boundary_closed and keeps the commit until the boundary is reopened", async () => {
     const { world, one, boundary } = await start();
     boundary.close("c1");
     expect(await one.acquire(a)).toMatchObject({ code: "boundary_closed", extras: { retryAfterMs: 1_000 } });
@@ -125,7 +125,7 @@ describe("the boundary does not say yes", () => {
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: 1n });
   });
 
-  it("another token of this attempt was committed meanwhile: that one is advanced to and answered", async () => {
+  it("advances to and returns a token that was committed concurrently for the same attempt", async () => {
     const { world, one, boundary } = await start();
     boundary.meanwhile(async () => {
       const { object, view } = await world.lease();
@@ -138,7 +138,7 @@ describe("the boundary does not say yes", () => {
     expect(boundary.calls).toEqual(["1 pod:a/a-1", "7 pod:a/a-1"]);
   });
 
-  it("another attempt was granted meanwhile: lost, and its token is not touched", async () => {
+  it("returns lost without affecting a concurrent grant to another attempt", async () => {
     const { world, one, boundary } = await start();
     const two = await world.replica("two");
     boundary.meanwhile(async () => {
@@ -150,7 +150,7 @@ describe("the boundary does not say yes", () => {
     expect((await world.lease()).view.holder).toBe("pod:b/b-1");
   });
 
-  it("as it was taken away, or its Lease deleted, meanwhile: lost with that reason", async () => {
+  it("returns lost with the reason after a concurrent force-release or Lease deletion", async () => {
     const taken = await start();
     taken.boundary.meanwhile(async () => {
       await taken.one.force("stuck");
@@ -167,8 +167,8 @@ describe("the boundary does not say yes", () => {
   });
 });
 
-describe("the boundary remembers more than the Lease", () => {
-  it("the same attempt gets a token above the mark, in one answer", async () => {
+describe("a high-water mark ahead of the Lease", () => {
+  it("grants a token above the high-water mark within the same request", async () => {
     const { world, one, boundary } = await start();
     boundary.raise(t(1_000), "pod:x/x");
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: 1_001n, advanced: true });
@@ -178,7 +178,7 @@ describe("the boundary remembers more than the Lease", () => {
     expect(await one.acquire(b)).toMatchObject({ token: 1_002n });
   });
 
-  it("also where the write that repairs it gets no answer", async () => {
+  it("grants a token above the high-water mark when the repairing write gets no response", async () => {
     for (const fault of [answerLost, requestLost]) {
       const { world, one, boundary } = await start();
       boundary.raise(t(1_000), "pod:x/x");
@@ -193,7 +193,7 @@ describe("the boundary remembers more than the Lease", () => {
     }
   });
 
-  it("a mark at our token for another attempt is refused as well: never two holders of one token", async () => {
+  it("does not reuse a token that the boundary recorded for another attempt", async () => {
     const { one, boundary } = await start();
     boundary.raise(t(1), "pod:x/x");
     const answer = await one.acquire(a);
@@ -201,7 +201,7 @@ describe("the boundary remembers more than the Lease", () => {
     expect("token" in answer ? answer.token : 0n).toBeGreaterThan(1n);
   });
 
-  it("a mark that would burn the range is not believed", async () => {
+  it("rejects an implausible high-water mark without raising the sequence", async () => {
     const { world, one, boundary } = await start();
     boundary.raise((2n ** 40n) as Token, "pod:x/x");
     expect(await one.acquire(a)).toMatchObject({
@@ -212,7 +212,7 @@ describe("the boundary remembers more than the Lease", () => {
     expect(sequence).toMatchObject({ ceiling: 64n });
   });
 
-  it("etcd goes back to an earlier day: no token that the boundary saw is granted again", async () => {
+  it("never reissues a token known to the boundary after an etcd restore", async () => {
     const { world, one, boundary } = await start();
     const backup = world.api.snapshot();
     for (let attempt = 0; attempt < 5; attempt += 1) {
@@ -229,8 +229,8 @@ describe("the boundary remembers more than the Lease", () => {
   });
 });
 
-describe("which boundary", () => {
-  it("not guarded for this Lease yet: not ready, nothing is committed", async () => {
+describe("resolving the boundary", () => {
+  it("returns not_ready and commits nothing until the boundary is guarded for this Lease", async () => {
     const { world, one } = await start();
     await world.removeLease();
     await world.settle();
@@ -241,7 +241,7 @@ describe("which boundary", () => {
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", advanced: true });
   });
 
-  it("not guarded, and the controller says why: so does the answer, with the boundary's name", async () => {
+  it("reports the boundary's name and the controller's message when it is not guarded", async () => {
     const { world, one } = await start();
     await world.removeLease();
     const found = await world.get();
@@ -259,11 +259,11 @@ describe("which boundary", () => {
       code: "not_ready",
       detail: "the boundary of shop/orders (PostgreSQL, Secret db) is not ready: run fenceline guard install",
     });
-    // It does not pass by itself: whoever waits is told by an event.
+    // Without retryAfterMs the error counts as persistent, so the waiting pod gets an event.
     expect(answer).not.toHaveProperty("extras.retryAfterMs");
   });
 
-  it("cannot be reached from here: not ready, with its reason", async () => {
+  it("returns not_ready with the reason when this replica cannot access the boundary", async () => {
     const { world, one, boundary } = await start();
     boundary.unready("SecretMissing");
     expect(await one.acquire(a)).toMatchObject({
@@ -273,7 +273,7 @@ describe("which boundary", () => {
     expect((await world.lease()).view.holder).toBeUndefined();
   });
 
-  it("changed under a holder: a repeated attempt is not ready until it is guarded; renew and release go on", async () => {
+  it("blocks acquires until a changed boundary is guarded, but allows renewal and release", async () => {
     const { world, one, boundary } = await start();
     await one.acquire(a);
     boundary.through("secret/2");
@@ -287,7 +287,7 @@ describe("which boundary", () => {
     expect(await one.acquire(b)).toMatchObject(notGuarded);
   });
 
-  it("switched between the commit and its lost answer: not ready, nothing is handed out", async () => {
+  it("returns not_ready if the boundary changes after a commit whose response was lost", async () => {
     const { world, one, boundary } = await start();
     world.api.fault(leaseWrite, async (serve) => {
       await serve();
@@ -304,7 +304,7 @@ describe("which boundary", () => {
     });
   });
 
-  it("switched while the boundary refused: not ready", async () => {
+  it("returns not_ready if the boundary changes during a rejected advance", async () => {
     const { world, one, boundary } = await start();
     boundary.raise(t(100), "pod:x/x");
     boundary.meanwhile(async () => {
@@ -315,7 +315,7 @@ describe("which boundary", () => {
     expect(boundary.mark()).toBe(100n);
   });
 
-  it("a replica whose FencedResource is old reads it fresh before it advances the wrong one", async () => {
+  it("rereads a stale FencedResource instead of advancing the wrong boundary", async () => {
     const { world, boundary } = await start();
     const two = await world.replica("two");
     world.api.watches.silence("two");

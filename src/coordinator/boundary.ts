@@ -1,7 +1,4 @@
-/**
- * The boundary's part in an acquisition: which one the Lease is guarded by, and step 4, in which it learns of the token
- * before anybody is answered.
- */
+/** Resolves the boundary that guards a Lease, and advances it before a token is returned (step 4 of acquire.ts). */
 import type { BoundaryAccess } from "../boundary/access.ts";
 import { believable, claim, grant, grantedToken, type LeaseView, lossReason } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
@@ -16,12 +13,12 @@ import { type CachedLease, readFresh, termAfter } from "./lease-cache.ts";
 
 type UsableBoundary = Exclude<BoundaryAccess, { kind: "unready" }>;
 
-/** The acquisition, and the boundary that its answer will be true for. */
+/** An acquisition with the boundary that its grant applies to. */
 export type BoundAcquisition = Acquisition & { access: UsableBoundary };
 
 /**
- * The boundary as this replica sees it, if it is the one that the Lease was guarded for. Where they differ the resource
- * and its credential are read fresh once: a replica with an old one would advance the wrong database. [R]
+ * Returns the boundary if it matches the one recorded in the Lease. On a mismatch, the resource and its credential are
+ * reread once, because a replica with a stale copy would advance the wrong database. [R]
  */
 export const resolveBoundary = async (
   deps: CoordinatorDeps,
@@ -44,11 +41,11 @@ export const resolveBoundary = async (
   return { resource: seen.spec, access: seen.access };
 };
 
-/** The boundary of a resource, as people find it. */
+/** Describes a resource's boundary for messages. */
 const boundaryOf = (resource: ResourceSpec): string =>
   `the boundary of ${keyOf(resource)} (${resource.boundary.name})`;
 
-/** Refused until the controller has guarded the boundary: ask again soon, or correct the trouble that it names. */
+/** The error for a boundary that is not guarded yet. It is retryable unless the controller has reported a problem. */
 export const unguarded = (resource: ResourceSpec): Refusal => {
   const { trouble } = resource.boundary;
   const condition = "BoundaryGuarded/BoundaryNotInstalled";
@@ -64,15 +61,17 @@ export const unguarded = (resource: ResourceSpec): Refusal => {
     : refuse("not_ready", `${boundaryOf(resource)} is not ready: ${trouble}`, { condition });
 };
 
-/** Patience with the count of open effects, in milliseconds: a grant is as good without it. */
+/** Timeout for counting unresolved side effects. The grant is valid without the count. */
 const countMs = 500;
 
-/** How often a token may be refused and replaced within one request before the caller is asked to come again. */
+/** Maximum boundary advances per request. After that, the caller must retry. */
 const advanceRounds = 4;
 
 /**
- * Step 4, which every path that hands out a token passes [R], and the answer. `committed` is the version that names us,
- * as it was written or read: where the answer to a write came late, the cache already knows what followed.
+ * Advances the boundary (step 4) and builds the response. Every path that returns a token must call this. [R]
+ *
+ * `committed` is the Lease version that names this attempt, as written or read. The cache is not used, because after a
+ * slow write it may already show a later holder.
  */
 export const advanceBoundary = async (
   deps: CoordinatorDeps,
@@ -129,7 +128,7 @@ export const advanceBoundary = async (
   return done(refuse("outcome_unknown", `the boundary of ${key} keeps moving: retry with the same attempt`));
 };
 
-/** The Lease, or the sequence, went back in time and the boundary noticed: this attempt gets a token above the mark. */
+/** Commits a token above the high-water mark, after the boundary revealed a rollback of the Lease or the sequence. */
 const aboveMark = async (
   deps: CoordinatorDeps,
   { resource, me, note }: BoundAcquisition,
@@ -153,7 +152,7 @@ const aboveMark = async (
   const block = await reserveToken(deps, resource, higher(mark, resource.floor));
   if ("outcome" in block) return block;
   const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);
-  // The attempt may have been promised more under its token before.
+  // Do not shorten a lease that this attempt was granted under its previous token.
   change.durationSeconds = termAfter(deps, now, change.durationSeconds);
   const written = await deps.leases.write(resource, now.lease, change);
   if (written.outcome === "ok") {
@@ -161,7 +160,7 @@ const aboveMark = async (
     return written.object.view;
   }
   const after = await readFresh(deps, resource);
-  // Whatever became of the write: the loop goes on with what is there, as long as it is still ours.
+  // Regardless of the write's outcome, continue with the current Lease if this attempt still holds it.
   return after !== undefined && claim(after.lease.view, me).kind === "mine"
     ? after.lease.view
     : refuse("lost", "another attempt was granted meanwhile: acquire with a new one", {
@@ -175,7 +174,7 @@ const answer = async (
   advanced: boolean,
 ): Promise<Granted> => {
   const term = view.durationSeconds ?? resource.durationSeconds;
-  // Counted now that no owner before can begin another one.
+  // Count after the advance, when earlier holders can no longer start a side effect.
   const effects =
     access.kind === "ready" ? await access.boundary.openEffects?.({ withinMs: countMs }) : undefined;
   return {

@@ -1,4 +1,4 @@
-/** Chooses the token (step 2 of acquire.ts): the next one, from the Lease's credit or from a block of the sequence. */
+/** Chooses the next token (step 2 of acquire.ts) from the Lease's reserved range or from a new block of the sequence. */
 import { type LeaseView, regressedBlock, safetyJump, spend, validCredit } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { higher, noToken, type Token } from "../core/token.ts";
@@ -10,7 +10,7 @@ import type { Regression } from "./lease-cache.ts";
 export interface ReservedToken {
   token: Token;
   ceiling: Token;
-  /** How many tokens are lost if this block is thrown away; 0 for credit that stays in the Lease. */
+  /** Tokens skipped if this block is discarded; 0 if the range is already stored in the Lease. */
   gap: bigint;
   /** The regression that is repaired once this token is committed. */
   repairs?: Regression;
@@ -43,7 +43,7 @@ export const chooseToken = async (
 export const ceilingOf = (view: LeaseView): Token => validCredit(view)?.ceiling ?? noToken;
 const jump = (seen: Token): Token => (seen + safetyJump) as Token;
 
-/** A block above `atLeast`, or why there is none. */
+/** Reserves a block above `atLeast`, or returns an error response. */
 export const reserveToken = async (
   deps: CoordinatorDeps,
   resource: ResourceSpec,

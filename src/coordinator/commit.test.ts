@@ -1,4 +1,4 @@
-/** Steps 2 and 3: a token counts once its Lease write committed, and what became of a write is read, not guessed. */
+/** Acquire steps 2 and 3: a token is valid once its Lease write commits, and unknown outcomes are resolved by reading. */
 import { describe, expect, it } from "vitest";
 import {
   answered,
@@ -22,7 +22,7 @@ const start = async (spec: object = {}) => {
   return { world, one: await world.replica("one") };
 };
 
-/** A Lease with credit left, as almost always: 1 was granted and given back. */
+/** The usual state: token 1 was granted and released, and the Lease has reserved tokens left. */
 const used = async () => {
   const { world, one } = await start();
   await one.acquire(caller("first"));
@@ -33,8 +33,8 @@ const used = async () => {
 
 const gaps = async ({ metrics }: Replica) => (await metrics.tokenGapsTotal.get()).values[0]?.value;
 
-describe("the outcome of the commit is unknown", () => {
-  it("as it was applied: read again, and the same token answered", async () => {
+describe("a commit with an unknown outcome", () => {
+  it("rereads the Lease and returns the same token if the write was applied", async () => {
     const { world, one } = await start();
     world.api.fault(leaseWrite, answerLost);
     const since = world.api.seen.length;
@@ -42,7 +42,7 @@ describe("the outcome of the commit is unknown", () => {
     expect(world.api.counts({ client: "one", since })).toMatchObject({ "update leases": 1, "get leases": 1 });
   });
 
-  it("as it was not: a new try from what is there now", async () => {
+  it("retries from the current Lease if the write was not applied", async () => {
     const { world, one } = await used();
     world.api.fault(leaseWrite, requestLost);
     const answer = await world.within(one.acquire(a), 1_000);
@@ -50,7 +50,7 @@ describe("the outcome of the commit is unknown", () => {
     expect((await world.lease()).view.credit?.token).toBe("token" in answer ? answer.token : undefined);
   });
 
-  it("as it was not yet: the late one lands first or not at all, and what is answered is what the Lease says", async () => {
+  it("returns the Lease's token whether or not a delayed write is applied", async () => {
     for (const late of [100, 300, 5_000]) {
       const { world, one } = await used();
       const stuck = delayed(world.clock, late);
@@ -67,7 +67,7 @@ describe("the outcome of the commit is unknown", () => {
     }
   });
 
-  it("as the API server is gone: unavailable, and the same attempt gets its token later", async () => {
+  it("returns store_unavailable during an API server outage, and the committed token afterwards", async () => {
     const { world, one } = await used();
     world.api.fault(leaseWrite, async (serve) => {
       await serve();
@@ -80,7 +80,7 @@ describe("the outcome of the commit is unknown", () => {
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: 2n });
   });
 
-  it("as another attempt committed meanwhile: busy, and its grant is untouched", async () => {
+  it("returns busy without affecting a concurrent commit by another attempt", async () => {
     const { world, one } = await used();
     const two = await world.replica("two");
     world.api.fault({ ...leaseWrite, client: "one" }, async (serve) => {
@@ -95,8 +95,8 @@ describe("the outcome of the commit is unknown", () => {
   });
 });
 
-describe("the answer to the commit comes after another attempt was granted", () => {
-  it("I1 I3 what was committed is answered, not what the Lease says by then", async () => {
+describe("a commit response that arrives after the next grant", () => {
+  it("I1 I3 returns the committed token, not the Lease's current one", async () => {
     const { world, one } = await used();
     const two = await world.replica("two");
     const barrier = makeBarrier("back");
@@ -109,7 +109,7 @@ describe("the answer to the commit comes after another attempt was granted", () 
     expect(await first).toMatchObject({ outcome: "granted", token: 2n });
   });
 
-  it("nor a repeated acquire's", async () => {
+  it("returns the committed token to a repeated acquire", async () => {
     const { world, one } = await used();
     const two = await world.replica("two");
     await one.acquire(a);
@@ -124,8 +124,8 @@ describe("the answer to the commit comes after another attempt was granted", () 
   });
 });
 
-describe("a write that surely did not happen", () => {
-  it("is said, with what the server asks for", async () => {
+describe("a commit that definitely failed", () => {
+  it("returns store_unavailable with the API server's retry delay", async () => {
     const { world, one } = await used();
     world.api.fault(leaseWrite, answered("TooManyRequests", { retryAfterSeconds: 7 }));
     expect(await one.acquire(a)).toMatchObject({
@@ -141,7 +141,7 @@ describe("a write that surely did not happen", () => {
   });
 });
 
-it("a block that was lost on the way to the very first grant is waited out: it may have been handed out", async () => {
+it("waits one lease duration after losing the first block, whose tokens may have been granted", async () => {
   const { world, one } = await start();
   world.api.fault(leaseWrite, requestLost);
   const asked = one.acquire(a, { waitMs: 30_000 });
@@ -150,8 +150,8 @@ it("a block that was lost on the way to the very first grant is waited out: it m
   expect(await world.within(asked, 2_000)).toMatchObject({ outcome: "granted", token: 65n });
 });
 
-describe("two replicas at one Lease", () => {
-  it("one wins; the loser sees the winner, and never answers its own token", async () => {
+describe("two replicas writing one Lease", () => {
+  it("grants to one attempt, and returns busy to the other without exposing its token", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     const barrier = makeBarrier();
@@ -166,7 +166,7 @@ describe("two replicas at one Lease", () => {
     expect(await gaps(two)).toBe(64);
   });
 
-  it("a waiting loser gets the next, higher token", async () => {
+  it("grants a higher token to the losing attempt if it keeps waiting", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     const barrier = makeBarrier();
@@ -199,8 +199,8 @@ describe("two replicas at one Lease", () => {
   });
 });
 
-describe("acquire dropped after allocation", () => {
-  it("by a caller that went away: the Lease stays, the token is a gap and nobody's", async () => {
+describe("an acquire abandoned after reserving tokens", () => {
+  it("leaves the Lease unchanged and skips the tokens when the caller disconnects", async () => {
     const { world, one } = await start();
     const before = (await world.lease()).object;
     const gone = new AbortController();
@@ -217,7 +217,7 @@ describe("acquire dropped after allocation", () => {
     expect(await world.within(next, 30_000)).toMatchObject({ outcome: "granted", token: 65n });
   });
 
-  it("by a replica that drains: the caller is sent elsewhere", async () => {
+  it("returns Ready/Draining without committing when the replica drains", async () => {
     const { world, one } = await start();
     const barrier = makeBarrier("back");
     world.api.fault(sequenceWrite, barrier.fault);
@@ -232,7 +232,7 @@ describe("acquire dropped after allocation", () => {
     expect((await world.lease()).view.holder).toBeUndefined();
   });
 
-  it("by a coordinator killed before the Lease write", async () => {
+  it("skips the tokens when the coordinator is killed before the Lease write", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     world.api.fault({ ...leaseWrite, client: "one" }, requestLost, 100);
@@ -246,14 +246,14 @@ describe("acquire dropped after allocation", () => {
   });
 });
 
-describe("a coordinator is killed and the same attempt asks another one", () => {
+describe("retrying on another replica after a coordinator is killed", () => {
   const points: [string, { verb: string; resource: string }, "there" | "back", bigint][] = [
     ["before the allocation", sequenceWrite, "there", 1n],
     ["after the allocation", sequenceWrite, "back", 65n],
     ["before the Lease write", leaseWrite, "there", 65n],
     ["after the Lease write", leaseWrite, "back", 1n],
   ];
-  it.each(points)("%s", async (_name, match, way, token) => {
+  it.each(points)("grants the lease after a kill %s", async (_name, match, way, token) => {
     const { world, one } = await start({ lease: { durationSeconds: 15 } });
     const two = await world.replica("two");
     const stuck = makeBarrier(way);
@@ -271,7 +271,7 @@ describe("a coordinator is killed and the same attempt asks another one", () => 
     expect(await two.acquire(b)).toMatchObject({ outcome: "granted", token: token + 1n });
   });
 
-  it("after the answer: the living holder goes on, and is not expired earlier than a full duration", async () => {
+  it("keeps the holder for a full lease duration after a kill that follows the response", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.clock.advance(14_000);
@@ -284,8 +284,8 @@ describe("a coordinator is killed and the same attempt asks another one", () => 
   });
 });
 
-describe("what is deleted and made again", () => {
-  it("the FencedResource: the first token is above every earlier one", async () => {
+describe("deleted and recreated objects", () => {
+  it("grants a token above all earlier ones after the FencedResource is recreated", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await one.release(a, 1n);
@@ -299,7 +299,7 @@ describe("what is deleted and made again", () => {
     expect(await world.within(answer, 30_000)).toMatchObject({ outcome: "granted", token: 65n });
   });
 
-  it("while somebody waits: nothing is granted for what is not there", async () => {
+  it("returns unknown_resource to a waiter when the FencedResource is deleted", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const waiting = one.acquire(b, { waitMs: 30_000 });
@@ -310,7 +310,7 @@ describe("what is deleted and made again", () => {
     expect(await world.within(waiting, 30_000)).toMatchObject({ code: "unknown_resource" });
   });
 
-  it("a Lease put back by a backup tool: its credit is void, whatever it claims", async () => {
+  it("ignores the token range of a Lease restored by a backup tool", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await one.release(a, 1n);
@@ -323,7 +323,7 @@ describe("what is deleted and made again", () => {
     expect(await world.within(answer, 30_000)).toMatchObject({ outcome: "granted", token: 65n });
   });
 
-  it("a namespace: a sequence outlives it", async () => {
+  it("continues the sequence after the namespace is recreated", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.admin.remove(namespaceKind, { name: "shop" }, {});
@@ -336,7 +336,7 @@ describe("what is deleted and made again", () => {
     expect(await world.within(answer, 30_000)).toMatchObject({ outcome: "granted", token: 65n });
   });
 
-  it("a namespace that is going: no Lease is made in it, and the answer says why", async () => {
+  it("reports LeaseRefused in a terminating namespace", async () => {
     const { world, one } = await start();
     await world.removeLease();
     await world.admin.remove(namespaceKind, { name: "shop" }, {});

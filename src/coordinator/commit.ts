@@ -1,4 +1,4 @@
-/** Commits an acquisition (step 3 of acquire.ts): the grant, written on condition of the version that was read. */
+/** Commits a grant (step 3 of acquire.ts) with a write conditional on the resourceVersion that was read. */
 import { claim, grant } from "../core/lease.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import { type FencedLease, heldSeconds } from "../kube/leases.ts";
@@ -8,7 +8,7 @@ import { chooseToken } from "./choose-token.ts";
 import type { CoordinatorDeps } from "./deps.ts";
 import { type CachedLease, readFresh } from "./lease-cache.ts";
 
-/** `freeSince` is when the resource could be taken, for the record of the hand-over. */
+/** `freeSince` is when the resource became available, for the handover metric. */
 export const commitGrant = async (
   deps: CoordinatorDeps,
   guarded: BoundAcquisition,
@@ -33,7 +33,7 @@ export const commitGrant = async (
       return advanceBoundary(deps, guarded, { lease: written.object });
     }
     case "unknown": {
-      // Only a fresh read decides; a cached one, or the token we meant to give, would be a guess. [R]
+      // Resolve the outcome by an uncached read. Neither the cache nor the chosen token shows what was committed. [R]
       const now = await readFresh(deps, resource);
       const view = now?.lease.view;
       if (now === undefined || view === undefined || claim(view, me).kind !== "mine") return again;
@@ -52,7 +52,7 @@ export const commitGrant = async (
   }
 };
 
-/** A grant that follows another attempt's is a transfer; the first one of all is none. */
+/** Records the metrics of an ownership transfer. The first grant of a Lease is not a transfer. */
 const recordTransfer = ({ metrics, clock }: CoordinatorDeps, lease: FencedLease, freeSince: MonoTime) => {
   const { view: before } = lease;
   const last = before.ended.at(-1);

@@ -1,9 +1,9 @@
 /**
- * The coordinator: orders acquisitions and hands out tokens, by compare-and-set on Leases alone.
+ * The coordinator orders acquisitions and issues fencing tokens, using only compare-and-set on Leases.
  *
- * Any number of replicas may run; none of them is special. Each request reads what it needs, decides by src/core, writes
- * once, and answers only after the boundary knows the token. What a replica remembers (leases, waiters) makes it fast and
- * fair; nothing that it remembers makes it right.
+ * Any number of equal replicas may run. Each request reads its state, applies the rules in src/core, writes once, and
+ * responds only after the boundary has advanced to the token. In-memory state (Leases, waiters) improves speed and
+ * fairness; correctness never depends on it.
  */
 import { waitMaxMs } from "../api/http.ts";
 import { type HolderNote, holderId } from "../core/lease.ts";
@@ -32,23 +32,23 @@ export interface AcquireCall {
   resource: ResourceName;
   caller: Caller;
   note: HolderNote | undefined;
-  /** Milliseconds that the caller is ready to wait. */
+  /** Maximum time to wait, in milliseconds. */
   waitMs: number;
   /** Milliseconds that the attempt has waited before this request, on any replica. */
   waitedMs?: number;
 }
 
-/** Every call answers with a value, also when something is away: the code says what the caller can do. */
+/** Failures, including outages, are returned as values with an error code rather than thrown. */
 export interface Coordinator {
-  /** `signal`: the caller went away. Its place is kept for a moment; nothing is committed for it. */
+  /** `signal` is aborted when the caller disconnects. Nothing is then committed, and its queue position is kept briefly. */
   acquire(call: AcquireCall, signal: AbortSignal): Promise<Granted | Refusal>;
   renew(resource: ResourceName, caller: Caller, token: Token): Promise<Renewed | Refusal>;
   release(resource: ResourceName, caller: Caller, token: Token): Promise<Released | Refusal>;
-  /** `by` and `reason` go on record. */
+  /** Force-releases the lease and records `by` and `reason`. */
   force(resource: ResourceName, by: string, reason: string): ReturnType<typeof force>;
-  /** Attempts that wait on this replica. */
+  /** Number of waiting attempts on this replica. */
   waiting(resource: ResourceName): number;
-  /** From now on nobody waits and nothing is granted; renewals and releases go on. */
+  /** Rejects current waiters and new acquires. Renewals and releases are still served. */
   drain(): void;
 }
 
@@ -57,11 +57,11 @@ export interface CoordinatorOptions {
   /** Omit when there is only one replica. */
   peers?: PeerWaiters;
   onWaiting?: WaitListener;
-  /** Hears of a call that begins to wait, and again whenever somebody else has the resource meanwhile. */
+  /** Called when a request starts waiting, and whenever the holder changes during the wait. */
   onWait?: (call: AcquireCall, blockedBy: string) => void;
 }
 
-/** What people call whoever asks. */
+/** The caller's display name. */
 export const callerName = ({ caller, note }: AcquireCall): string =>
   note?.label ?? note?.pod ?? caller.identity;
 
@@ -77,7 +77,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
     options.limits,
   );
 
-  /** The resource, or undefined once the API server itself has said that there is none. */
+  /** Returns undefined only after an uncached read has confirmed that the resource does not exist. */
   const find = async (name: ResourceName): Promise<ResourceSpec | undefined> => {
     const cached = resources.cached(name);
     const found = cached === undefined || cached.deleted ? await resources.fresh(name) : cached;
@@ -106,7 +106,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
       const answer = await takeTurns({ resource, me, note, signal }, ticket, deadline, () =>
         options.onWait?.(call, blockedBy(deps.cache.get(resource), resources.cached(resource), clock)),
       );
-      // Only who waits keeps a place: a single question leaves nothing behind.
+      // Only a caller that is still waiting keeps its queue position.
       if (answer.outcome !== "refused" || answer.code !== "busy" || call.waitMs === 0) ticket.leave();
       // A shorter poll is normally the end of the caller's timeout.
       else if (call.waitMs >= waitMaxMs && !gone.aborted) ticket.reserve();
@@ -116,7 +116,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
     }
   };
 
-  /** The API server did not answer a read: nothing is known, and nobody may take that for a no. */
+  /** Reports a failed API server read as retryable, so that callers do not mistake it for a rejection. */
   const unavailable = (error: unknown, resource: ResourceName): Refusal => {
     if (!(error instanceof KubeError)) throw error;
     const { message } = error;

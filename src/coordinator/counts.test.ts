@@ -1,4 +1,4 @@
-/** What each call costs at the API server, with warm watches. */
+/** API server requests per operation, with synced watches. */
 import { describe, expect, it } from "vitest";
 import { makeBarrier } from "../../test/harness/in-memory/faults.ts";
 import { caller, makeWorld, type World } from "../../test/harness/in-memory/world.ts";
@@ -7,7 +7,7 @@ const start = async (spec: object = {}) => {
   const world = await makeWorld();
   await world.declare(spec);
   const one = await world.replica("one");
-  // The first block, and what a void credit asks of the sequence, come once in a Lease's life.
+  // Exclude the requests that occur once per Lease: checking the sequence and reserving the first block.
   await one.acquire(caller("first"));
   await one.release(caller("first"), 1n);
   await world.settle();
@@ -25,7 +25,7 @@ const counted = async (world: World, run: () => Promise<unknown>, client?: strin
 };
 
 describe("requests per call", () => {
-  it("an acquire, a renewal and a release are one write each, and nothing else", async () => {
+  it("sends exactly one write for each acquire, renewal and release", async () => {
     const { world, one } = await start();
     const a = caller("a");
     const oneWrite = { "update leases": 1 };
@@ -34,14 +34,14 @@ describe("requests per call", () => {
     expect(await counted(world, () => one.release(a, 2n))).toEqual(oneWrite);
   });
 
-  it("a refusal from what the watch shows is none", async () => {
+  it("sends no request for an acquire that is rejected from the cache", async () => {
     const { world, one } = await start();
     await one.acquire(caller("a"));
     expect(await counted(world, () => one.acquire(caller("b")))).toEqual({});
     expect(await counted(world, () => one.acquire(caller("first")))).toEqual({});
   });
 
-  it("over 1,000 acquires: at most 1 + 1/reserve writes and 2 requests each, every token higher", async () => {
+  it("grants 1,000 increasing tokens with at most 1 + 1/reserve writes and 2 requests each", async () => {
     const { world, one } = await start();
     let last = 1n;
     const most = { requests: 0 };
@@ -63,7 +63,7 @@ describe("requests per call", () => {
     expect(last).toBe(1_001n);
   });
 
-  it("three quiet intervals of a held resource: renewals only", async () => {
+  it("sends only renewals while a resource is held", async () => {
     const { world, one } = await start();
     const a = caller("a");
     await one.acquire(a);
@@ -76,7 +76,7 @@ describe("requests per call", () => {
     expect(counts).toEqual({ "update leases": 3 });
   });
 
-  it("waiting costs nothing while nothing happens", async () => {
+  it("sends no request for a waiter while the Lease is unchanged", async () => {
     const { world, one } = await start();
     const a = caller("a");
     await one.acquire(a);
@@ -88,8 +88,8 @@ describe("requests per call", () => {
   });
 });
 
-describe("contenders", () => {
-  it("of one moment over two replicas: one winner, each loser at most one request, generation +1 per round", async () => {
+describe("contention across two replicas", () => {
+  it("grants to one simultaneous contender per round, with at most one request per loser", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     let last = 1n;
@@ -114,7 +114,7 @@ describe("contenders", () => {
         expect(answer === winner || (answer.outcome === "refused" && answer.code === "busy")).toBe(true);
       expect(winner.token).toBeGreaterThan(last);
       last = winner.token;
-      // One write wins; the head of the other queue may lose one; all others know without asking.
+      // One write succeeds and the other replica's first waiter may conflict. The rest are served from the cache.
       const used = world.api.counts({ since });
       const grantedBy = 1 + (used["update fencedsequences/status"] ?? 0);
       expect(total(used) - grantedBy).toBeLessThanOrEqual(answers.length - 1);
@@ -131,7 +131,7 @@ describe("contenders", () => {
     }
   });
 
-  it("that wait over two replicas all get a turn, each with a higher token, and nobody overlaps", async () => {
+  it("grants to every waiter in turn, with increasing tokens and no overlap", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     const tokens: bigint[] = [];

@@ -8,30 +8,30 @@ import type { Metrics } from "../runtime/metrics.ts";
 import type { SequenceStore } from "../token-store/port.ts";
 import type { LeaseCache } from "./lease-cache.ts";
 
-/** FencedResources as this replica sees them. */
+/** Reads FencedResources. */
 export interface ResourceReader {
-  /** From the watch; undefined where it shows none. */
+  /** Reads from the watch cache. */
   cached(resource: ResourceName): ResourceSpec | undefined;
-  /** Read from the API server now. */
+  /** Reads from the API server, bypassing the cache. */
   fresh(resource: ResourceName, signal?: AbortSignal): Promise<ResourceSpec | undefined>;
 }
 
 export interface CoordinatorDeps extends RuntimeDeps {
   leases: Leases;
   resources: ResourceReader;
-  /** The store that a resource names; undefined where this installation has none of that kind. */
+  /** The resource's token store, or undefined if this installation has none of that type. */
   storeOf(resource: ResourceSpec): SequenceStore | undefined;
   boundaries: Boundaries;
   cache: LeaseCache;
   metrics: Metrics;
 }
 
-/** One acquisition on its way. */
+/** An acquisition in progress. */
 export interface Acquisition {
   resource: ResourceSpec;
   me: HolderId;
   note: HolderNote | undefined;
-  /** The caller went away: nothing more is committed for it. */
+  /** Aborted when the caller disconnects or the replica drains. Nothing is committed after that. */
   signal: AbortSignal;
   /** Until when earlier waiters have priority for a resource that became free at `freeSince`; undefined if none has. */
   yieldUntil: (freeSince: MonoTime) => MonoTime | undefined;

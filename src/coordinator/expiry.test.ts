@@ -1,4 +1,4 @@
-/** Who may take what, and when: judged by what a replica saw itself, and by its own clock. */
+/** Lease expiry depends only on a replica's own observations and monotonic clock. */
 import { describe, expect, it } from "vitest";
 import { fencedResourceKind, leaseKind } from "../kube/kinds.ts";
 import { caller, makeWorld, type World } from "../../test/harness/in-memory/world.ts";
@@ -12,7 +12,7 @@ const start = async (spec: object = {}) => {
   return { world, one: await world.replica("one") };
 };
 
-/** When, in seconds from now, `work` is granted. */
+/** Seconds until `work` is granted. */
 const grantedAfter = async (
   world: World,
   work: Promise<{ outcome: string }>,
@@ -35,8 +35,8 @@ const wait = async (
   }
 };
 
-describe("a silent holder", () => {
-  it("is followed one duration after its last renewal was seen, and never earlier", async () => {
+describe("a holder that stops renewing", () => {
+  it("is replaced one lease duration after its last observed renewal, and not earlier", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const waiting = wait(one.acquire, b);
@@ -51,11 +51,11 @@ describe("a silent holder", () => {
     });
   });
 
-  it("depends on no time that anybody wrote", async () => {
+  it("expires regardless of the timestamps in the Lease", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     await one.acquire(a);
-    // A machine that believes in another century renews; its record still counts from when it was seen.
+    // Simulate renewals with extreme clock skew. Expiry still counts from when they were observed.
     const { object } = await world.lease();
     for (const renewTime of ["1970-01-01T00:00:00.000000Z", "2999-01-01T00:00:00.000000Z"]) {
       const now = await world.lease();
@@ -66,14 +66,14 @@ describe("a silent holder", () => {
     expect(await grantedAfter(world, wait(two.acquire, b))).toBeCloseTo(15, 0);
   });
 
-  it("a change of duration while held counts from the Lease, not from the spec", async () => {
+  it("expires after the Lease's duration even if the spec changes", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.change({ lease: { durationSeconds: 3, renewIntervalSeconds: 1 } });
     expect(await grantedAfter(world, wait(one.acquire, b))).toBeCloseTo(15, 0);
   });
 
-  it("may still renew what ran out and was not taken", async () => {
+  it("can renew an expired lease that no other attempt has acquired", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.clock.advance(60_000);
@@ -82,7 +82,7 @@ describe("a silent holder", () => {
   });
 });
 
-describe("a replica that has not observed a Lease expires nobody", () => {
+describe("expiry requires uninterrupted observation", () => {
   it("a replica that just started waits a full duration", async () => {
     const { world, one } = await start();
     await one.acquire(a);
@@ -92,7 +92,7 @@ describe("a replica that has not observed a Lease expires nobody", () => {
     expect(await grantedAfter(world, wait(two.acquire, b))).toBeCloseTo(15, 0);
   });
 
-  it("after an interrupted watch the count begins anew", async () => {
+  it("restarts the expiry timer after a watch interruption", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const waiting = wait(one.acquire, b);
@@ -103,7 +103,7 @@ describe("a replica that has not observed a Lease expires nobody", () => {
     expect(await grantedAfter(world, waiting)).toBeLessThan(3);
   });
 
-  it("an outage beyond the duration expires nobody: after it, a full duration of fresh observation", async () => {
+  it("waits a full lease duration after an API server outage", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.clock.advance(1_000);
@@ -112,7 +112,7 @@ describe("a replica that has not observed a Lease expires nobody", () => {
     expect(await one.acquire(b)).toMatchObject({ code: "store_unavailable" });
     expect(await one.renew(a, 1n)).toMatchObject({ code: "store_unavailable" });
     world.api.start();
-    // Requests get through before the watch is back: what was seen before the gap proves nothing.
+    // Requests succeed before the watch resumes. Observations from before the outage must not count.
     const waiting = wait(one.acquire, b);
     await world.settle();
     expect((await world.lease()).view.holder).toBe("pod:a/a-1");
@@ -140,14 +140,14 @@ describe("a replica that has not observed a Lease expires nobody", () => {
     expect(two.watch.healthy()).toBe(true);
   });
 
-  it("a watch that fell silent is found out, and nobody is taken over meanwhile by what it did not show", async () => {
+  it("detects a stalled watch and does not expire a holder whose renewals it missed", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     await one.acquire(a);
     await world.settle();
     world.api.watches.silence("two");
     const waiting = wait(two.acquire, b);
-    // A renews through another replica, which `two` does not hear; its compare-and-set shows it.
+    // `two` misses the renewals on the other replica, but its compare-and-set conflicts with them.
     for (let beat = 0; beat < 12; beat += 1) {
       await world.clock.advance(5_000);
       expect(await one.renew(a, 1n)).toMatchObject({ outcome: "renewed" });
@@ -159,8 +159,8 @@ describe("a replica that has not observed a Lease expires nobody", () => {
   });
 });
 
-describe("an unclean loss", () => {
-  it("after force waits one duration and the lock-delay", async () => {
+describe("the delay after an unclean loss", () => {
+  it("is one lease duration plus the lock delay after a force-release", async () => {
     const { world, one } = await start({ lockDelaySeconds: 7 });
     await one.acquire(a);
     expect(await one.force("stuck")).toMatchObject({ outcome: "released", holder: "pod:a/a-1", token: 1n });
@@ -178,7 +178,7 @@ describe("an unclean loss", () => {
     expect((await world.lease()).view).toMatchObject({ unclean: false, forced: undefined });
   });
 
-  it("survives a coordinator's restart", async () => {
+  it("survives a coordinator restart", async () => {
     const { world, one } = await start({ lockDelaySeconds: 7 });
     await one.acquire(a);
     await one.force("stuck");
@@ -188,13 +188,13 @@ describe("an unclean loss", () => {
     expect(await grantedAfter(world, wait(two.acquire, b))).toBeCloseTo(22, 0);
   });
 
-  it("by expiry waits the lock-delay too", async () => {
+  it("includes the lock delay after expiry", async () => {
     const { world, one } = await start({ lockDelaySeconds: 7 });
     await one.acquire(a);
     expect(await grantedAfter(world, wait(one.acquire, b))).toBeCloseTo(22, 0);
   });
 
-  it("by a deleted Lease, whose credit is void while tokens were handed out", async () => {
+  it("applies when the Lease is deleted after tokens were granted", async () => {
     const { world, one } = await start({ lockDelaySeconds: 7 });
     await one.acquire(a);
     await world.removeLease();
@@ -203,14 +203,14 @@ describe("an unclean loss", () => {
     expect((await world.lease()).view.credit?.token).toBe(65n);
   });
 
-  it("is none where a sequence never handed anything out", async () => {
+  it("is skipped if the sequence never granted a token", async () => {
     const { world, one } = await start({ lockDelaySeconds: 7 });
     await world.removeLease();
     await world.settle();
     expect(await grantedAfter(world, wait(one.acquire, b))).toBeLessThan(1);
   });
 
-  it("counts as clean behind a fenced boundary", async () => {
+  it("is skipped when the guarantee is Fenced", async () => {
     const world = await makeWorld();
     await world.declare({ lease: { durationSeconds: 15, lockDelaySeconds: 7 } });
     await world.admin.patchStatus(fencedResourceKind, world.orders, { status: { guarantee: "Fenced" } });
@@ -220,7 +220,7 @@ describe("an unclean loss", () => {
     expect(await grantedAfter(world, wait(one.acquire, b))).toBeLessThan(1);
   });
 
-  it("that is clean has no delay: a release frees at once", async () => {
+  it("is skipped after a normal release", async () => {
     const { world, one } = await start({ lockDelaySeconds: 7 });
     await one.acquire(a);
     await one.release(a, 1n);

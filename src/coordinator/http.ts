@@ -1,4 +1,4 @@
-/** The coordinator's HTTP routes: authenticate, authorize, check the body, call the coordinator, answer. */
+/** The coordinator's HTTP routes. Each authenticates, authorizes and validates a request before serving it. */
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
 import { waitedHeader } from "../api/headers.ts";
@@ -20,9 +20,9 @@ export interface ApiDeps {
   coordinator: Coordinator;
   auth: Auth;
   log: Logger;
-  /** What is known of a resource now; undefined where there is none. */
+  /** The current state of a resource, or undefined if it does not exist. */
   state: (resource: ResourceName) => Promise<api.StateAnswer | undefined>;
-  /** Hears why somebody was not granted a resource. */
+  /** Called when an acquire is rejected. */
   onRefused: (who: Principal, resource: ResourceName, why: Problem) => void;
 }
 
@@ -44,7 +44,7 @@ export const bodyOf = <T>(schema: z.ZodType<T>, request: FastifyRequest): T => {
   throw new ProblemError(problem("invalid_request", parsed.refusal.message, { field: parsed.refusal.field }));
 };
 
-/** `:namespace` and `:name` of the path. */
+/** Validates and returns the `:namespace` and `:name` path parameters. */
 export const nameIn = (request: FastifyRequest): ResourceName => {
   const { namespace, name } = request.params as Record<string, unknown>;
   for (const [schema, value, field] of [
@@ -81,7 +81,6 @@ const logFields = (
   traceId: request.id,
 });
 
-/** Adds the routes of the API to `app`. */
 export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefused }: ApiDeps): void => {
   const allowed = async (request: FastifyRequest, verb: Verb | "get") => {
     const who = await callerOf(auth, request);

@@ -32,8 +32,8 @@ const start = () => {
   return { clock, cache: makeLeaseCache(clock) };
 };
 
-describe("what is known", () => {
-  it("is the newest version, wherever it came from, compared as a number", () => {
+describe("the Lease cache", () => {
+  it("keeps the numerically highest resourceVersion", () => {
     const { cache } = start();
     cache.put(orders, lease("99"));
     cache.put(orders, lease("100", { token: "2" }));
@@ -41,7 +41,7 @@ describe("what is known", () => {
     expect(cache.get(orders)?.lease.view.resourceVersion).toBe("100");
   });
 
-  it("is nothing after a deletion, unless the deletion is of an earlier Lease", () => {
+  it("drops a deleted Lease unless the deletion is for an earlier UID", () => {
     const { cache } = start();
     cache.put(orders, lease("7", { uid: "l2" }));
     cache.drop(orders, "l1");
@@ -50,7 +50,7 @@ describe("what is known", () => {
     expect(cache.get(orders)).toBeUndefined();
   });
 
-  it("wakes whoever listens when it changes, and only then", () => {
+  it("notifies listeners only when their entry changes", () => {
     const { cache } = start();
     let rings = 0;
     const quiet = cache.onChange(orders, () => {
@@ -71,8 +71,8 @@ describe("what is known", () => {
   });
 });
 
-describe("since when a record is unchanged", () => {
-  it("counts over versions that say the same, and anew with each change", async () => {
+describe("the observation time of a Lease", () => {
+  it("resets when the holder changes, but not when only the resourceVersion does", async () => {
     const { clock, cache } = start();
     cache.put(orders, lease("7"));
     await clock.advance(5_000);
@@ -80,7 +80,7 @@ describe("since when a record is unchanged", () => {
     expect(cache.put(orders, lease("9", { holder: "pod:b/1" })).observation.since).toBe(5_000);
   });
 
-  it("does not count while the watch is interrupted, and begins anew after it", async () => {
+  it("does not age during a watch interruption, and restarts afterwards", async () => {
     const { clock, cache } = start();
     cache.put(orders, lease("7"));
     expect(cache.isSynced(orders)).toBe(true);
@@ -94,7 +94,7 @@ describe("since when a record is unchanged", () => {
     expect(cache.get(orders)?.observation.since).toBe(60_000);
   });
 
-  it("goes on in the other namespaces, where each has a watch of its own", () => {
+  it("is unaffected by a watch interruption in another namespace", () => {
     const { cache } = start();
     const depot = { namespace: "depot", name: "orders" };
     cache.interrupted("depot");
@@ -107,13 +107,13 @@ describe("since when a record is unchanged", () => {
 describe("a regression", () => {
   const seen = (cache: ReturnType<typeof makeLeaseCache>) => cache.regression(orders)?.seen;
 
-  it("is none without a reason", () => {
+  it("is not reported in normal operation", () => {
     const { cache } = start();
     cache.put(orders, lease("7", { token: "41" }));
     expect(cache.regression(orders)).toBeUndefined();
   });
 
-  it("after a restore knows the highest token of all versions, and forgets the versions", () => {
+  it("keeps the highest token and discards cached versions after a restore", () => {
     const { cache } = start();
     cache.put(orders, lease("7", { token: "41" }));
     cache.put(orders, lease("8", { uid: "l2", token: "3" }));
@@ -124,7 +124,7 @@ describe("a regression", () => {
     expect(seen(cache)).toBe(41n);
   });
 
-  it("ends when it is answered for; a later reason begins it again", () => {
+  it("is cleared by a repair, and reopened by a later report or restore", () => {
     const { cache } = start();
     cache.reportHigherToken(orders, 45n as Token);
     const first = cache.regression(orders);
@@ -139,7 +139,7 @@ describe("a regression", () => {
     expect(seen(cache)).toBe(50n);
   });
 
-  it("is each resource's own", () => {
+  it("is tracked per resource", () => {
     const { cache } = start();
     cache.reportHigherToken(orders, 45n as Token);
     expect(cache.regression({ namespace: "shop", name: "other" })).toBeUndefined();

@@ -1,9 +1,7 @@
 /**
- * What this replica knows of the Leases: the watch, its own writes and its own fresh reads, whichever is newest, and
- * since when each record has stood unchanged.
+ * Caches the newest version of each Lease from the watch, writes and uncached reads, and when it last changed.
  *
- * It decides nothing: every grant is a compare-and-set on the version that was read here, so a stale entry costs a
- * conflict and never a wrong owner.
+ * Every grant is a compare-and-set on the cached version, so a stale entry causes a conflict, never a wrong holder.
  */
 import { EventEmitter } from "node:events";
 import { grantedToken, renewedSeconds } from "../core/lease.ts";
@@ -21,45 +19,42 @@ export interface CachedLease {
 
 export interface LeaseCache {
   get(resource: ResourceName): CachedLease | undefined;
-  /** Whether the watch shows what there is. If not, only a fresh read does, and nobody's time runs out. */
+  /** Whether the watch is synced. While it is not, use uncached reads; no lease expires. */
   isSynced(resource: ResourceName): boolean;
-  /** Notes a version that was read fresh, written by us, or seen by the watch. Older ones change nothing. */
+  /** Stores a version from a read, a write or the watch. Older versions are ignored. */
   put(resource: ResourceName, lease: FencedLease): CachedLease;
-  /** Notes that there is no Lease; `uid` is the one that is gone, where that is known. */
+  /** Removes a deleted Lease. With `uid`, a Lease with another UID is kept. */
   drop(resource: ResourceName, uid?: string): void;
-  /**
-   * The watch was interrupted: nothing seen so far counts as observed, and nothing will until it is {@link resumed}.
-   * `namespace` where each has a watch of its own.
-   */
+  /** Invalidates observation times until the watch is {@link resumed}. Pass `namespace` for a per-namespace watch. */
   interrupted(namespace?: string): void;
   resumed(namespace?: string): void;
-  /** The API server went back in time: forget every version, remember every token. */
+  /** Handles a rollback of the API server's state: discards all versions but keeps the highest tokens. */
   regressed(): void;
-  /** Calls `wake` whenever what is known of the resource changed. Returns what ends it. */
+  /** Calls `wake` when the resource's entry changes. Returns a function that unsubscribes. */
   onChange(resource: ResourceName, wake: () => void): () => void;
-  /** Set while the Lease or the sequence of a resource may have gone back in time. */
+  /** Defined while the resource's Lease or sequence may have been rolled back. */
   regression(resource: ResourceName): Regression | undefined;
-  /** A caller showed a token above what the Lease grants: what is suspected from now on. */
+  /** Records that a caller presented a token above the Lease's, and returns the resulting regression. */
   reportHigherToken(resource: ResourceName, token: Token): Regression;
-  /** The sequence was raised for this suspicion. Restores and reports since then stay open. */
+  /** Records that the sequence was raised for this regression. Later restores and reports remain unrepaired. */
   repaired(resource: ResourceName, suspicion: Regression): void;
 }
 
-/** Somebody may have been granted more than the API server remembers. */
+/** A suspected rollback: tokens may have been granted that the API server no longer records. */
 export interface Regression {
-  /** Highest token seen: nothing up to it, and a safety jump more, may be granted again. */
+  /** Highest token observed. New tokens must exceed it by the safety jump. */
   seen: Token;
-  /** How many restores and reports there were by then. */
+  /** Number of restores and higher-token reports so far. */
   reasons: number;
 }
 
 interface CacheEntry {
   known: CachedLease | undefined;
-  /** Highest token seen of this resource, over all versions and restores. */
+  /** Highest token observed for this resource, across all versions and restores. */
   highest: Token;
-  /** How often a caller showed a token above the Lease. */
+  /** Number of times a caller presented a token above the Lease's. */
   reports: number;
-  /** For how many restores and reports the sequence was raised. */
+  /** Number of restores and reports for which the sequence has been raised. */
   repaired: number;
 }
 
@@ -71,7 +66,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
   const changes = new EventEmitter().setMaxListeners(0);
   let epoch = 0;
   let restores = 0;
-  /** Namespaces whose watch is interrupted; undefined: the one watch of all namespaces. */
+  /** Namespaces whose watch is interrupted. Undefined represents the cluster-wide watch. */
   const interruptedWatches = new Set<string | undefined>();
 
   const entryOf = (key: string): CacheEntry => {
@@ -91,7 +86,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
     return known;
   };
 
-  /** Every lease has to stand unchanged for its whole duration again. */
+  /** After this, each Lease must remain unchanged for a full duration before it expires. */
   const restartObservations = () => {
     epoch += 1;
     for (const [key, entry] of entries) {
@@ -179,8 +174,8 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
 };
 
 /**
- * Reads a Lease now and notes it. A version older than one that was known before the question was asked proves that the
- * API server went back in time.
+ * Reads a Lease from the API server and caches it. A version older than the one cached before the request proves that
+ * the API server's state was rolled back.
  */
 export const readFresh = async (
   { leases, cache, log }: { leases: Leases; cache: LeaseCache; log: Logger },
@@ -200,12 +195,12 @@ export const readFresh = async (
   return cache.put(resource, lease);
 };
 
-/** As {@link renewedSeconds}, by when this replica first saw the Lease as it is. */
+/** Computes {@link renewedSeconds} from the time since this replica observed the Lease's last change. */
 export const termAfter = (
   { clock }: { clock: Clock },
   { lease, observation }: CachedLease,
   durationSeconds: number,
 ): number => renewedSeconds(lease.view, elapsed(observation.since, clock.mono()), durationSeconds);
 
-/** Two replicas that met at one Lease part for a moment: 0 to 50 ms. */
+/** Jitter of 0 to 50 ms, so that two replicas do not keep conflicting on one Lease. */
 export const retryJitterMs = (random: Random): number => random.float() * 50;

@@ -1,4 +1,4 @@
-/** Never going back: floors, the end of the range, restores and those who can testify. */
+/** Tokens never decrease: floors, exhaustion, restores, and higher tokens reported by holders. */
 import { describe, expect, it } from "vitest";
 import { makeBarrier } from "../../test/harness/in-memory/faults.ts";
 import { caller, makeWorld, type Replica, type World } from "../../test/harness/in-memory/world.ts";
@@ -19,7 +19,7 @@ const tokenOf = (answer: object): bigint => {
   return answer.token;
 };
 
-/** Granted and given back `times` times; the last token. */
+/** Acquires and releases `times` times, and returns the last token. */
 const turns = async (world: World, one: Replica, times: number): Promise<bigint> => {
   let last = 0n;
   for (let turn = 0; turn < times; turn += 1) {
@@ -30,8 +30,8 @@ const turns = async (world: World, one: Replica, times: number): Promise<bigint>
   return last;
 };
 
-describe("the floor", () => {
-  it("is below every token from now on, in the midst of a credit and beyond it", async () => {
+describe("the token floor", () => {
+  it("applies to the next token, whether it is inside or above the reserved range", async () => {
     const { world, one } = await start();
     expect(await turns(world, one, 1)).toBe(1n);
     await world.change({ tokens: { floor: "10" } });
@@ -42,7 +42,7 @@ describe("the floor", () => {
     expect(await turns(world, one, 2)).toBe(1_000_002n);
   });
 
-  it("counts for whom waited when it was raised", async () => {
+  it("applies to attempts that were already waiting", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const waiting = one.acquire(b, { waitMs: 30_000 });
@@ -52,7 +52,7 @@ describe("the floor", () => {
     expect(tokenOf(await world.within(waiting, 1_000))).toBe(1_001n);
   });
 
-  it("counts after a restore as well", async () => {
+  it("applies after a restore", async () => {
     const { world, one } = await start();
     await turns(world, one, 1);
     const floor = 2n ** 30n;
@@ -62,8 +62,8 @@ describe("the floor", () => {
   });
 });
 
-describe("the end of the range", () => {
-  it("the last token is granted once, and then none: nothing wraps", async () => {
+describe("the end of the token range", () => {
+  it("grants the maximum token once and then returns tokens_exhausted", async () => {
     const { world, one } = await start({ tokens: { reserve: 2 } }, (lastToken - 2n) as Token);
     expect(await turns(world, one, 1)).toBe(lastToken - 1n);
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: lastToken });
@@ -84,7 +84,7 @@ describe("the end of the range", () => {
     });
   });
 
-  it("a restore near the end is exhausted, not wrapped", async () => {
+  it("returns tokens_exhausted when the safety jump after a restore would overflow", async () => {
     const { world, one } = await start({ tokens: { reserve: 2 } }, (lastToken - 100n) as Token);
     await turns(world, one, 1);
     one.cache.regressed();
@@ -93,7 +93,7 @@ describe("the end of the range", () => {
 });
 
 describe("etcd is restored from a backup", () => {
-  /** Ten turns after the backup, which knows of one. */
+  /** Takes a backup after one grant, and restores it after ten more. */
   const restored = async () => {
     const { world, one } = await start();
     await turns(world, one, 1);
@@ -104,7 +104,7 @@ describe("etcd is restored from a backup", () => {
     return { world, one, highest };
   };
 
-  it("a replica that lived through it notices, and grants only beyond a safety jump", async () => {
+  it("a running replica detects the restore and applies the safety jump", async () => {
     const { world, one, highest } = await restored();
     await world.clock.advance(30_000);
     const token = tokenOf(await world.within(one.acquire(a, { waitMs: 30_000 }), 30_000));
@@ -113,7 +113,7 @@ describe("etcd is restored from a backup", () => {
     expect(tokenOf(await one.acquire(b))).toBe(token + 1n);
   });
 
-  it("a fresh read that is older than what was known is noticed without any watch", async () => {
+  it("an uncached read detects the restore without a watch event", async () => {
     const { world, one, highest } = await restored();
     expect(one.cache.regression(world.orders)).toBeUndefined();
     await one.renew(a, highest);
@@ -121,7 +121,7 @@ describe("etcd is restored from a backup", () => {
     expect((await world.lease()).view.credit?.ceiling).toBe((await world.lease()).view.credit?.token);
   });
 
-  it("a living holder's renewal reports the higher token where nobody else knows it: the right is lost, and its token never granted again", async () => {
+  it("a renewal with a higher token loses the lease, and that token is never reissued", async () => {
     const { world, one } = await start();
     await turns(world, one, 1);
     const backup = world.api.snapshot();
@@ -133,12 +133,12 @@ describe("etcd is restored from a backup", () => {
     expect(await two.renew(a, seen)).toMatchObject({ code: "lost", extras: { reason: "superseded" } });
     const { view } = await world.lease();
     expect(view.credit?.ceiling).toBe(view.credit?.token);
-    // Not only through the replica that heard it.
+    // The repair must also apply to replicas that did not receive the renewal.
     const three = await world.replica("three");
     expect(tokenOf(await three.acquire(b))).toBeGreaterThan(seen + safetyJump);
   });
 
-  it("a renewal reports a higher token also when the backup knew no grant at all", async () => {
+  it("a renewal reveals a higher token even if the backup contains no grant", async () => {
     const { world, one } = await start();
     const backup = world.api.snapshot();
     await turns(world, one, 10);
@@ -152,7 +152,7 @@ describe("etcd is restored from a backup", () => {
     expect(tokenOf(answer)).toBeGreaterThan(seen);
   });
 
-  it("a holder whose Lease was deleted reports no higher token: the sequence knows it", async () => {
+  it("a renewal after Lease deletion does not raise the sequence", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.removeLease();
@@ -160,7 +160,7 @@ describe("etcd is restored from a backup", () => {
     expect(await world.sequences.read("shop/orders")).toMatchObject({ ceiling: 64n });
   });
 
-  it("the same report again raises nothing more", async () => {
+  it("repeated reports of one token raise the sequence only once", async () => {
     const { world, one } = await start();
     await turns(world, one, 1);
     await one.renew(a, 45n);
@@ -170,7 +170,7 @@ describe("etcd is restored from a backup", () => {
     expect(await world.sequences.read("shop/orders")).toEqual(once);
   });
 
-  it("a number that nobody can have been granted is invalid, and changes nothing", async () => {
+  it("an implausibly high token is rejected without changing any state", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const before = [await world.sequences.read("shop/orders"), (await world.lease()).object];
@@ -182,14 +182,14 @@ describe("etcd is restored from a backup", () => {
     expect(one.cache.regression(world.orders)).toBeUndefined();
   });
 
-  it("a higher token reported while a grant is on its way is not forgotten by that grant", async () => {
+  it("a grant in flight does not discard a higher token reported meanwhile", async () => {
     const { world, one } = await start();
     await turns(world, one, 1);
     const barrier = makeBarrier();
     world.api.fault({ verb: "update", resource: "leases" }, barrier.fault);
     const granting = one.acquire(b);
     await world.settle();
-    // The sequence does not answer, so that the testimony can only be remembered.
+    // Fail the sequence write, so that the report stays unrepaired in the cache.
     world.api.fault({ verb: "update", resource: "fencedsequences/status" }, async (serve) => {
       const answer = await serve();
       return { ...answer, status: 403 };
@@ -203,7 +203,7 @@ describe("etcd is restored from a backup", () => {
     );
   });
 
-  it("a sequence alone that went back is raised above what the Lease was lent", async () => {
+  it("a sequence that was rolled back alone is raised above the Lease's reserved range", async () => {
     const { world, one } = await start({ tokens: { reserve: 2 } });
     const { base } = (await world.sequences.read("shop/orders")) as { base: Token };
     await turns(world, one, 2);

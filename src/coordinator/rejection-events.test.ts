@@ -5,7 +5,7 @@ import { makeAcquireRefusalEvents } from "./rejection-events.ts";
 
 const resource = { namespace: "shop", name: "orders" };
 
-test("a pod that is granted nothing is told why, in its own namespace, where only a person can help", () => {
+test("records an event in the pod's namespace only for rejections that need an operator", () => {
   const told: Happening[] = [];
   const refuse = makeAcquireRefusalEvents({ record: (happening) => told.push(happening) });
   const user = { username: "system:serviceaccount:depot:default", uid: "", groups: [], extra: {} };

@@ -1,11 +1,11 @@
-/** Records why somebody is refused where people look: `kubectl describe pod` shows no probe's body. */
+/** Records rejected acquires as events, because `kubectl describe pod` does not show a probe's response body. */
 import { codeOfCondition, withCode } from "../api/checks.ts";
 import type { Problem, ProblemCode } from "../api/problem.ts";
 import type { EventRecorder } from "../kube/events.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { Principal } from "./auth.ts";
 
-/** What asking again does not change, until a person does something. */
+/** Errors that persist until an operator acts. */
 const forPeople: ReadonlySet<ProblemCode> = new Set([
   "forbidden",
   "unknown_resource",
@@ -14,19 +14,19 @@ const forPeople: ReadonlySet<ProblemCode> = new Set([
 ]);
 
 /**
- * A refusal with `retryAfterMs` passes by itself. Except for a boundary that does not answer (`outcome_unknown` with a
- * condition): that may need a person all the same.
+ * An error with `retryAfterMs` is transient. The exception is an unreachable boundary (`outcome_unknown` with a
+ * condition), which may still need an operator.
  */
 const needsPerson = ({ code, condition, retryAfterMs }: Problem): boolean =>
   code === "outcome_unknown" ? condition !== undefined : forPeople.has(code) && retryAfterMs === undefined;
 
-/** The check of `fenceline doctor` that finds the reason. */
+/** The code of the `fenceline doctor` check that diagnoses this error. */
 const codeOf = ({ code, condition = "" }: Problem) =>
   code === "forbidden" ? "FL009" : codeOfCondition(condition.replace(/\/.*/, ""));
 
 /**
- * Records on a pod why it is granted nothing. Only there: who may not acquire a resource writes nothing beside it, and
- * nothing in another namespace.
+ * Records the event only on the caller's pod, so that an unauthorized caller cannot create events on the resource or in
+ * another namespace.
  */
 export const makeAcquireRefusalEvents =
   (events: Pick<EventRecorder, "record">) =>

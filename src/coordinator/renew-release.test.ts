@@ -1,4 +1,4 @@
-/** Renew, release, take away: only for whom the Lease names, by this token, and harmless when late. */
+/** Renewal, release and force-release affect only the Lease's current holder and token, and are harmless when late. */
 import { describe, expect, it } from "vitest";
 import { answerLost, delayed, requestLost } from "../../test/harness/in-memory/faults.ts";
 import { caller, makeWorld } from "../../test/harness/in-memory/world.ts";
@@ -14,7 +14,7 @@ const start = async (spec: object = {}) => {
   return { world, one: await world.replica("one") };
 };
 
-/** A held 1, was silent for too long, and B holds 2. */
+/** A's lease with token 1 has expired, and B holds token 2. */
 const takenOver = async () => {
   const { world, one } = await start();
   await one.acquire(a);
@@ -46,7 +46,7 @@ describe("renew and release after expiry", () => {
 });
 
 describe("a late renewal", () => {
-  it("that lands after the next grant changes nothing, and is answered as lost", async () => {
+  it("returns lost and changes nothing if it arrives after the next grant", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     await one.acquire(a);
@@ -62,7 +62,7 @@ describe("a late renewal", () => {
     expect(values.find(({ labels }) => labels.outcome === "lost")?.value).toBe(1);
   });
 
-  it("given up by its sender may still land, and then is a renewal like any other", async () => {
+  it("is retried with the same token when its Lease write is lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.fault(leaseWrite, requestLost);
@@ -72,7 +72,7 @@ describe("a late renewal", () => {
 });
 
 describe("renew", () => {
-  it("whose answer was lost is read again and not written twice", async () => {
+  it("rereads the Lease instead of writing twice when the response is lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.fault(leaseWrite, answerLost);
@@ -81,7 +81,7 @@ describe("renew", () => {
     expect(world.api.counts({ client: "one", since })).toEqual({ "update leases": 1, "get leases": 1 });
   });
 
-  it("runs a term down to a shorter one, so that no answer has to be heard", async () => {
+  it("shortens the lease duration gradually, so that a lost response is safe", async () => {
     const { world, one } = await start({ lease: { durationSeconds: 60 } });
     const two = await world.replica("two");
     await one.acquire(a);
@@ -89,29 +89,29 @@ describe("renew", () => {
     await world.change({ lease: { durationSeconds: 3 } });
     await world.clock.advance(20_000);
     expect(await one.renew(a, 1n)).toMatchObject({ leaseDurationMs: 40_000, renewAfterMs: 13_333 });
-    // Whoever heard the first answer alone believes in it for 54 s: nobody is granted the resource before its end.
+    // A holder that received only the first response relies on it for 54 s, so no grant may happen before then.
     await world.clock.advance(39_000);
     expect(await two.acquire(b)).toMatchObject({ code: "busy" });
-    // The same attempt asks again, as one whose answers got lost does.
+    // The same attempt retries, as it would after a lost response.
     expect(await two.acquire(a)).toMatchObject({ leaseDurationMs: 3_000, renewAfterMs: 1_000 });
     await world.clock.advance(3_000);
     expect(await two.acquire(b)).toMatchObject({ outcome: "granted", token: 2n });
   });
 
-  it("whose answers keep getting lost is not called lost", async () => {
+  it("returns outcome_unknown, not lost, when writes keep getting no response", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.fault(leaseWrite, requestLost, 10);
     expect(await world.within(one.renew(a, 1n), 1_000)).toMatchObject({ code: "outcome_unknown" });
   });
 
-  it("with another token than the granted one is lost", async () => {
+  it("returns lost for a token other than the granted one", async () => {
     const { one } = await takenOver();
     expect(await one.renew(b, 1n)).toMatchObject(lostTo("superseded"));
     expect(await one.renew(b, 2n)).toMatchObject({ outcome: "renewed" });
   });
 
-  it("says lost by a fresh read only: a replica that is behind asks first", async () => {
+  it("rereads the Lease instead of returning lost from a stale cache", async () => {
     const { world, one } = await start();
     const two = await world.replica("two");
     world.api.watches.silence("two");
@@ -121,7 +121,7 @@ describe("renew", () => {
     expect(world.api.counts({ client: "two", since })).toEqual({ "get leases": 1, "update leases": 1 });
   });
 
-  it("writes another time each time, on a clock that stands still or goes back", async () => {
+  it("writes a distinct renewTime even when the clock does not advance", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const times = new Set([(await world.lease()).object.spec.renewTime]);
@@ -132,7 +132,7 @@ describe("renew", () => {
     expect(times.size).toBe(6);
   });
 
-  it("keeps what others wrote into the Lease's metadata", async () => {
+  it("preserves Lease metadata written by other clients", async () => {
     const { world, one } = await start();
     const { object } = await world.lease();
     const labels = { ...object.metadata.labels, team: "red" };
@@ -146,7 +146,7 @@ describe("renew", () => {
 });
 
 describe("release", () => {
-  it("frees, keeps the credit, remembers the attempt, and says so when it is repeated", async () => {
+  it("clears the holder, keeps the token range, records the attempt and is idempotent", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     expect(await one.release(a, 1n)).toEqual({ outcome: "released" });
@@ -158,14 +158,14 @@ describe("release", () => {
     });
   });
 
-  it("whose answer was lost is found done", async () => {
+  it("succeeds when the response to its write is lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.fault(leaseWrite, answerLost);
     expect(await one.release(a, 1n)).toEqual({ outcome: "released" });
   });
 
-  it("that surely did not happen says so", async () => {
+  it("returns store_unavailable when the API server is down", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.stop();
@@ -173,7 +173,7 @@ describe("release", () => {
     expect(await one.release(a, 1n)).toMatchObject({ code: "store_unavailable" });
   });
 
-  it("does not touch who came next", async () => {
+  it("does not affect the next holder", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.fault(leaseWrite, delayed(world.clock, 20_000));
@@ -187,7 +187,7 @@ describe("release", () => {
     expect((await world.lease()).view.holder).toBe("pod:b/b-1");
   });
 
-  it("works when the FencedResource is gone; a renewal is told that it was deleted", async () => {
+  it("succeeds after the FencedResource is deleted, while a renewal returns lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     await world.admin.remove(fencedResourceKind, world.orders, {});
@@ -198,15 +198,15 @@ describe("release", () => {
   });
 });
 
-describe("take away", () => {
-  it("without a holder changes nothing", async () => {
+describe("force-release", () => {
+  it("changes nothing when there is no holder", async () => {
     const { world, one } = await start();
     const before = await world.lease();
     expect(await one.force("stuck")).toEqual({ outcome: "unchanged", reason: "nobody holds it" });
     expect((await world.lease()).object).toEqual(before.object);
   });
 
-  it("whose answer was lost is found done, with whom it took away from", async () => {
+  it("returns the previous holder when the response to its write is lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.fault(leaseWrite, answerLost);
@@ -214,7 +214,7 @@ describe("take away", () => {
     expect(await one.force("stuck")).toEqual({ outcome: "released", holder, holderName, token: 1n });
   });
 
-  it("of a resource that was never applied is unknown", async () => {
+  it("returns unknown_resource for a resource that does not exist", async () => {
     const { one } = await start();
     expect(await one.force("x", { namespace: "shop", name: "nowhere" })).toMatchObject({
       code: "unknown_resource",
@@ -223,7 +223,7 @@ describe("take away", () => {
 });
 
 describe("the Lease is deleted while it is held", () => {
-  it("ten times: the holder is told, the next token is higher, and no Lease is made with a holder", async () => {
+  it("reports the loss, recreates the Lease without a holder and grants a higher token each time", async () => {
     const { world, one } = await start({ lease: { durationSeconds: 3, renewIntervalSeconds: 1 } });
     let last = 0n;
     for (let round = 0; round < 10; round += 1) {
@@ -242,11 +242,11 @@ describe("the Lease is deleted while it is held", () => {
     );
     expect(made).toHaveLength(9);
     for (const { request } of made) expect(JSON.parse(request.body ?? "{}").spec).toEqual({});
-    // A PUT that made one would have been answered 201.
+    // A PUT that created a Lease would have returned 201.
     expect(world.api.seen.filter(({ verb, code }) => verb === "update" && code === "201")).toEqual([]);
   });
 
-  it("a write on its way to the old Lease does not land in the new one", async () => {
+  it("does not apply an in-flight write to the recreated Lease", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     world.api.fault(leaseWrite, delayed(world.clock, 5_000));
@@ -259,7 +259,7 @@ describe("the Lease is deleted while it is held", () => {
     expect(await world.within(next, 30_000)).toMatchObject({ outcome: "granted", token: 65n });
   });
 
-  it("and dying of a finalizer: counts as gone, is not renewed, and takes no new holder", async () => {
+  it("neither renews nor grants a Lease that is terminating with a finalizer", async () => {
     const { world, one } = await start();
     await one.acquire(a);
     const { object } = await world.lease();
@@ -276,7 +276,7 @@ describe("the Lease is deleted while it is held", () => {
   });
 });
 
-it("how long a right was held is counted once: until it was given back, or its last term ran out", async () => {
+it("records the hold duration once, ending at release or expiry", async () => {
   const { world, one } = await start();
   const held = async () => {
     const { values } = await one.metrics.holdDuration.get();

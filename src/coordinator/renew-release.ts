@@ -1,7 +1,7 @@
 /**
- * What happens to a right after its grant: renewed, given back, taken away.
+ * Renewal, release and force-release.
  *
- * Each is one conditional write. A cached Lease is enough to try it; a refusal needs a fresh read. [R]
+ * Each is one conditional write. A cached Lease is enough to try the write; a rejection requires an uncached read. [R]
  */
 import {
   believable,
@@ -38,7 +38,7 @@ import {
 import { type CachedLease, retryJitterMs, readFresh, termAfter } from "./lease-cache.ts";
 import type { CoordinatorDeps } from "./deps.ts";
 
-/** How often one request tries again after a conflict or an answer that got lost. */
+/** Maximum tries per request when writes conflict or their responses are lost. */
 const rounds = 5;
 
 const busyWriting = (key: string): Refusal =>
@@ -56,7 +56,7 @@ const renewedAnswer = (resource: ResourceSpec, termSeconds: number): Renewed => 
   renewAfterMs: renewAfterMs(termSeconds, resource),
 });
 
-/** Renews for a whole term, if attempt and token are the Lease's. */
+/** Renews the lease for a full duration if the attempt and token match the Lease. */
 export const renew = async (
   deps: CoordinatorDeps,
   resource: ResourceSpec,
@@ -102,7 +102,7 @@ const refuseRenewal = async (
 ): Promise<Refusal> => {
   const lost = (reason: string) => {
     const view = known?.lease.view;
-    // Kept of the last one alone.
+    // The Lease stores the user and reason only for the latest force-release.
     const by = reason === "forced" && view && grantedToken(view) === token ? view.forced : undefined;
     const detail =
       by === undefined
@@ -119,7 +119,7 @@ const refuseRenewal = async (
       return (await checkHigherToken(deps, resource, known, decided.ceiling, token)) ?? lost(decided.reason);
     case "lost": {
       if (decided.reason !== "deleted") return lost(decided.reason);
-      // No Lease, or no valid credit in it: mostly it was deleted. Only a token above the sequence proves a restore.
+      // A missing Lease or token range usually means deletion. Only a token above the sequence proves a restore.
       const sequence = await deps.storeOf(resource)?.read(keyOf(resource));
       const restored = sequence?.state === "open" && token > sequence.ceiling;
       const invalid = restored
@@ -131,8 +131,8 @@ const refuseRenewal = async (
 };
 
 /**
- * A caller presents a token above `ceiling`, the highest that may have been granted. Up to {@link believable} above it
- * this proves a restore, and the sequence is raised; beyond that the request is refused as invalid.
+ * Handles a token above `ceiling`, the highest that can have been granted. An excess of up to {@link believable}
+ * indicates a restore and raises the sequence. A larger one is rejected as invalid.
  */
 const checkHigherToken = async (
   deps: CoordinatorDeps,
@@ -154,8 +154,8 @@ const checkHigherToken = async (
 };
 
 /**
- * Somebody holds a token that this Lease never granted, so the Lease went back in time: nobody is granted anything before
- * the sequence stands above it. Where that fails this replica remembers, and its next grant does it.
+ * A caller holds a token that this Lease does not record, so the Lease was rolled back. The sequence must exceed that
+ * token before the next grant. If raising it fails, this replica's next grant raises it instead.
  */
 const raiseSequence = async (
   deps: CoordinatorDeps,
@@ -177,7 +177,7 @@ const raiseSequence = async (
   deps.cache.repaired(resource, suspect);
 };
 
-/** Gives the right back. Late or repeated it changes nothing and says why. */
+/** Releases the lease. A late or repeated release changes nothing and returns the reason. */
 export const release = async (
   deps: CoordinatorDeps,
   resource: ResourceName,
@@ -202,14 +202,14 @@ export const release = async (
 
 const nobody = "nobody holds it";
 
-/** Whom the right was taken from. */
+/** The holder whose lease was force-released. */
 interface Taken {
   holder?: HolderId;
   holderName?: string | undefined;
   token?: Token | undefined;
 }
 
-/** An operator takes the right away; `why` names who and for what reason. */
+/** Force-releases the lease. `why` contains the operator's name and reason. */
 export const force = async (
   deps: CoordinatorDeps,
   resource: ResourceName,
@@ -240,14 +240,14 @@ const hasEnded = (known: CachedLease, holder: HolderId, reason: string): boolean
 interface Vacating {
   may(known: CachedLease): true | Released | Refusal;
   change(known: CachedLease): LeaseChange;
-  /** A write of ours whose answer was lost turned out to be there. */
+  /** Whether an earlier write with an unknown outcome was applied. */
   done(known: CachedLease): boolean;
-  /** Why nothing was changed where there is no Lease. */
+  /** The reason to return if the Lease does not exist. */
   absent: string;
   fromCache: boolean;
 }
 
-/** Takes the holder out of the Lease: the loop behind release and force. */
+/** Removes the holder from the Lease. Release and force-release share this retry loop. */
 const vacate = async (
   deps: CoordinatorDeps,
   resource: ResourceName,

@@ -1,4 +1,4 @@
-/** FencedResources as the coordinator reads them, and what it answers who asks for the state of one. */
+/** Reads FencedResources for the coordinator and its state endpoint. */
 import type { FencedResource } from "../api/fenced-resource.ts";
 import type { StateAnswer } from "../api/http.ts";
 import { resourceSpec } from "../api/resource-spec.ts";
@@ -14,9 +14,9 @@ import type { LeaseCache } from "./lease-cache.ts";
 
 interface ResourceSource {
   client: Pick<KubeClient, "get">;
-  /** The watch. */
+  /** The watch cache. */
   watched: { get(ref: ResourceName): FencedResource | undefined };
-  /** Those that this installation watches; undefined: all. Resources of others are never found. */
+  /** Watched namespaces, or undefined for all. Resources elsewhere are reported as not found. */
   namespaces: readonly string[] | undefined;
 }
 

@@ -7,7 +7,7 @@ import { type FencedLease, keyOf, type ResourceName } from "../kube/leases.ts";
 import type { WriteResult } from "../kube/types.ts";
 import type { Logger } from "../runtime/logger.ts";
 
-/** A request that was understood and refused: an expected result, with what the caller should know. */
+/** An expected rejection of a request, with the details for its error response. */
 export interface Refusal {
   outcome: "refused";
   code: ProblemCode;
@@ -33,7 +33,7 @@ export const formatTooNew = (key: string, format: number): Refusal =>
     condition: "LeaseBound/NewerFormat",
   });
 
-/** A right for one term, counted from the moment the caller sent its request. */
+/** A granted lease. Its duration counts from when the caller sent the request. */
 export interface Granted {
   outcome: "granted";
   holder: HolderId;
@@ -43,9 +43,9 @@ export interface Granted {
   /** The duration that a renewal grants. The first one can be shorter. */
   configuredDurationMs: number;
   guarantee: Guarantee;
-  /** The boundary refuses every lower token from now on. */
+  /** Whether the boundary already rejects all lower tokens. */
   advanced: boolean;
-  /** Effects outside without a known end: what owners before may have left. Undefined where nobody counts them. */
+  /** Number of unresolved side effects left by earlier holders. Undefined if no count is available. */
   openEffects: number | undefined;
 }
 
@@ -55,34 +55,34 @@ export interface Renewed {
   renewAfterMs: number;
 }
 
-/** A release or a take-away: done, or changed nothing and says why. */
+/** The result of a release or force-release. */
 export type Released = { outcome: "released" } | { outcome: "unchanged"; reason: string };
 
-/** Who asks: an identity that was authenticated, and one attempt of it. */
+/** An authenticated identity and one of its attempts. */
 export interface Caller {
   identity: string;
   attempt: string;
 }
 
-/** A holder as people know him. */
+/** The holder's display name. */
 export const nameOf = ({ holder, note }: LeaseView): string | undefined => note?.label ?? note?.pod ?? holder;
 
-/** What one try to acquire comes to. */
+/** The result of one acquire try. */
 export type AcquireStep =
   | { step: "done"; answer: Granted | Refusal }
-  /** Somebody has it, at the longest until `until`. */
+  /** The resource is unavailable until `until`, unless the Lease changes. */
   | { step: "wait"; until: MonoTime }
   /** The resource is free, but an earlier waiter has priority until `until`. */
   | { step: "yield"; until: MonoTime }
-  /** The Lease moved under us; what was chosen is thrown away. */
+  /** The Lease changed concurrently. Discard the chosen token and retry. */
   | { step: "again" }
-  /** The caller, or this replica, went away; nothing was committed. */
+  /** The caller disconnected or the replica is draining. Nothing was committed. */
   | { step: "abandoned" };
 
 export const again: AcquireStep = { step: "again" };
 export const done = (answer: Granted | Refusal): AcquireStep => ({ step: "done", answer });
 
-/** A Lease write that surely did not happen: not now, or never as it stands. */
+/** The error for a Lease write that was definitely not applied, whether the cause is transient or permanent. */
 export const notWritten = (
   { log }: { log: Logger },
   resource: ResourceName,

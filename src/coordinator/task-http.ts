@@ -1,6 +1,6 @@
 /**
- * What attempts and operators say of FencedTasks: each is one message to the task, which decides. An attempt has to hold
- * the task's resource; what it says afterwards is refused, and counted.
+ * HTTP routes for FencedTasks. Each update from an attempt or operator becomes one message to the task's state machine.
+ * An attempt must hold the task's resource; updates sent after losing it are rejected and counted.
  */
 import type { FastifyRequest } from "fastify";
 import { checkpointBodyMax } from "../api/agent-config.ts";
@@ -26,14 +26,14 @@ export interface TaskApiDeps {
   client: Pick<KubeClient, "get">;
   tasks: Tasks;
   resources: TaskResources;
-  /** Those that this installation watches; undefined: all. */
+  /** Watched namespaces, or undefined for all. */
   namespaces: readonly string[] | undefined;
 }
 
 const unknownTask = (key: string): Problem =>
   problem("unknown_task", `there is no FencedTask ${key}: apply one, or correct the name`);
 
-/** Why nothing is begun, and what an operator can do. */
+/** The error for a task or attempt that accepts no more work, with the operator's next step. */
 const closed = (key: string, task: Task): Problem => {
   const { state, reason } = task;
   const detail =
@@ -45,7 +45,7 @@ const closed = (key: string, task: Task): Problem => {
   return problem("task_ended", detail);
 };
 
-/** Why an attempt that spoke does not count. */
+/** The error for an update from an attempt that is no longer current. */
 const outdated = (key: string, token: Token, task: Task): Problem => {
   const { generation } = task;
   if (token < generation)
@@ -59,7 +59,7 @@ const outdated = (key: string, token: Token, task: Task): Problem => {
     : problem("lost", `this attempt at ${key} does not count any more: it lost the resource, or has ended`);
 };
 
-/** The task after a message that it took; what else it answered is thrown. */
+/** Returns the updated task if the message was accepted, and throws ProblemError otherwise. */
 const taken = (key: string, answer: TaskAnswer, refused: (task: Task) => Problem, token?: Token): Task => {
   switch (answer.outcome) {
     case "accepted":
@@ -86,20 +86,19 @@ const refuse = async (): Promise<never> => {
   );
 };
 
-/** What an installation that leaves tasks out answers in their place. */
+/** Adds routes that reject every task request, for installations with tasks disabled. */
 export const refuseTasks = (app: HttpsApp): void => {
   const path = api.taskPath(":namespace", ":name");
   for (const route of [path, `${path}/:verb`]) app.all(route, refuse);
 };
 
-/** Adds the routes of tasks to `app`. */
 export const addTaskRoutes = (
   app: HttpsApp,
   { auth, client, tasks, resources, namespaces }: TaskApiDeps,
 ): void => {
   const path = api.taskPath(":namespace", ":name");
 
-  /** Verbs are those on the task's resource. */
+  /** Authorizes `verb` on the task's FencedResource. */
   const allowed = async (request: FastifyRequest, verb: Verb | "get") => {
     const who = await callerOf(auth, request);
     const ref = nameIn(request);
@@ -142,8 +141,8 @@ export const addTaskRoutes = (
           `this attempt does not hold ${keyOf(resource)}, which ${key} needs: acquire it first`,
         ),
       );
-    // Another one that gave the resource back has ended, and may have done all of it: that is told a moment later. The
-    // same pod may take another turn; the same user may be two workers.
+    // An earlier attempt that released the lease may have completed the task, so wait for its outcome. The same pod is
+    // exempt because it may reacquire. The same user is not, because it may run two workers.
     const isSamePod = (holder: string) => holder.startsWith("pod:") && holder.startsWith(`${who.identity}/`);
     const before = status?.attempts.find(
       ({ ownerId, end }) =>
@@ -200,7 +199,7 @@ export const addTaskRoutes = (
       fresh: true,
     });
     const { inFlight, evidence } = collectEvidence(stored, await resources.activity(resource));
-    // Not even its sender knows yet how that will end.
+    // The outcome of a side effect in flight is not known yet, even to its sender.
     if (inFlight)
       throw new ProblemError(
         problem("outcome_unknown", `an effect of ${keyOf(resource)} is on its way: ask again`, {

@@ -1,4 +1,4 @@
-/** What counts as holding the resource of a task. */
+/** When an attempt counts as the holder of a task's resource. */
 import { expect, test } from "vitest";
 import { answered } from "../../test/harness/in-memory/faults.ts";
 import { caller, makeWorld } from "../../test/harness/in-memory/world.ts";
@@ -29,7 +29,7 @@ const start = async (boundary: Partial<Boundary> = {}) => {
   return { world, one, resources };
 };
 
-test("a lease that ran out counts until somebody takes it", async () => {
+test("treats an expired lease as held until another attempt acquires it", async () => {
   const { world, one, resources } = await start();
   await world.clock.advance(600_000);
   expect(await resources.speaker(world.orders, alice, first, { fresh: true })).toMatchObject({ holds: true });
@@ -39,7 +39,7 @@ test("a lease that ran out counts until somebody takes it", async () => {
   });
 });
 
-test("who gave the resource back is known to the next one", async () => {
+test("lists earlier holders that released the lease", async () => {
   const { world, one, resources } = await start();
   await one.release(alice, first);
   await one.acquire(bob);
@@ -49,13 +49,13 @@ test("who gave the resource back is known to the next one", async () => {
   });
 });
 
-test("a token of another attempt, and one that was never granted, hold nothing", async () => {
+test("rejects another attempt's token and a token that was never granted", async () => {
   const { world, resources } = await start();
   expect(await resources.speaker(world.orders, bob, first)).toMatchObject({ holds: false });
   expect(await resources.speaker(world.orders, alice, 2n as Token)).toMatchObject({ holds: false });
 });
 
-test("what the watch shows is enough for a yes, unless a fresh read was asked for; a no is always read", async () => {
+test("confirms a holder from the cache unless fresh is set, and always rereads before rejecting", async () => {
   const { world, resources } = await start();
   const reads = () => world.api.counts({ client: "admin" })["get leases"] ?? 0;
   const before = reads();
@@ -92,7 +92,7 @@ test.each<[string, Partial<Boundary>, number | string]>([
     { taskActivity: async () => undefined, marks: async () => ({ outcome: "unknown", message: "no route" }) },
     "the boundary of shop/orders does not say which effects are open (no route): ask again",
   ],
-])("effects of which nobody knows, where the boundary %s", async (_, boundary, expected) => {
+])("reads unresolved side effects from a boundary that %s", async (_, boundary, expected) => {
   const { world, resources } = await start(boundary);
   const counted = resources.activity(world.orders).then(
     ({ effects }) => effects.length,

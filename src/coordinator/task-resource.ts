@@ -1,4 +1,4 @@
-/** The resource of a task: whether its Lease names who speaks of the task, and what its boundary does not know. */
+/** Checks who holds a task's resource, and reads side effects and checkpoints from its boundary. */
 import { problem } from "../api/problem.ts";
 import type { Boundary } from "../boundary/port.ts";
 import { type HolderId, holderId, renewal } from "../core/lease.ts";
@@ -14,8 +14,8 @@ import { type CachedLease, readFresh } from "./lease-cache.ts";
 
 export interface TaskResources {
   /**
-   * Whether the Lease names this attempt with this token; one that ran out and that nobody took still does. `fresh`:
-   * by a read of now, whatever the watch shows. `released`: who gave the resource back lately.
+   * Checks whether the Lease names this attempt and token. An expired lease counts until another attempt acquires it.
+   * `fresh` bypasses the cache. `released` lists the holders that released the lease recently.
    */
   speaker(
     resource: ResourceName,
@@ -29,7 +29,7 @@ export interface TaskResources {
    * @throws ProblemError if the boundary does not respond.
    */
   activity(resource: ResourceName): Promise<BoundaryActivity>;
-  /** How many effects outside were done under these tokens, each once; undefined where its boundary keeps none. */
+  /** Number of distinct side effects completed under these tokens, or undefined if the boundary has no ledger. */
   adoptedEffects(resource: ResourceName, tokens: readonly Token[]): Promise<number | undefined>;
   /** How long ago a checkpoint was committed together with data behind the boundary, in milliseconds. */
   checkpointMs(resource: ResourceName): Promise<number | undefined>;
@@ -47,7 +47,7 @@ const unanswered = (name: ResourceName, message: string): ProblemError =>
 export const makeTaskResources = (
   deps: Pick<CoordinatorDeps, "leases" | "cache" | "log" | "resources" | "boundaries">,
 ): TaskResources => {
-  /** Undefined where there is none; throws where it does not answer. */
+  /** Returns undefined if the resource has no boundary, and throws if it is unreachable. */
   const boundaryOf = async (name: ResourceName): Promise<Boundary | undefined> => {
     const resource = deps.resources.cached(name) ?? (await deps.resources.fresh(name));
     const uid = deps.cache.get(name)?.lease.view.uid;
@@ -81,7 +81,7 @@ export const makeTaskResources = (
       if (counted !== undefined) return counted;
       const marks = await boundary.marks();
       if (marks.outcome === "unknown") throw unanswered(name, marks.message);
-      // A guard of an older version keeps no effects.
+      // Older guard versions have no ledger.
       return noActivity;
     },
 

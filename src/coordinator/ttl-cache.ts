@@ -1,12 +1,12 @@
 import { after, type MonoTime } from "../core/time.ts";
 import type { Clock } from "../runtime/clock.ts";
 
-/** Answers that stay true for a while, asked for once however many want them. */
+/** A cache with expiring entries. Concurrent requests for one key share a single load. */
 export interface TtlCache<T> {
   get(key: string, ask: () => Promise<T>): Promise<T>;
 }
 
-/** At most `most` are kept, the oldest go first; `keepMs` says for how long each. What fails is not kept. */
+/** Evicts the oldest entries when full. The callback returns each value's TTL. Failures are not cached. */
 export const makeTtlCache = <T>(clock: Clock, most: number, keepMs: (value: T) => number): TtlCache<T> => {
   const kept = new Map<string, { value: Promise<T>; until: MonoTime }>();
   return {

@@ -1,4 +1,4 @@
-/** How a call waits: one try after the other, first in, first out, until it is granted, refused, or out of time. */
+/** The wait loop of an acquire request: retries in FIFO order until it is granted, rejected or times out. */
 import { claim } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { after, elapsed, type MonoTime } from "../core/time.ts";
@@ -40,7 +40,7 @@ const busy = (
   });
 };
 
-/** Whether something changed since the last look, and whom to wake when it does. */
+/** Whether the Lease or queue changed since the last check, and the callback for the next change. */
 interface ChangeSignal {
   signalled: boolean;
   wake: (() => void) | undefined;
@@ -49,17 +49,17 @@ interface ChangeSignal {
 interface TurnDeps {
   waiters: Pick<WaitQueues, "onChange" | "report">;
   peers: PeerWaiters | undefined;
-  /** The resource, or undefined where there is none. */
+  /** Returns undefined if the resource does not exist. */
   find: (name: ResourceName) => Promise<ResourceSpec | undefined>;
-  /** Aborted when nothing is granted any more. */
+  /** Aborted when the replica starts draining. */
   stopping: AbortSignal;
 }
 
-/** `onWait` is called when the wait begins, and whenever somebody else has the resource meanwhile. */
+/** `onWait` is called when the wait begins, and whenever the holder changes during it. */
 export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stopping }: TurnDeps) => {
   const { cache, clock, random } = deps;
 
-  /** Waits until something about the resource changed, `until` came, or the caller or this replica stops. */
+  /** Waits until the Lease or queue changes, `until` is reached, or `signal` is aborted. */
   const waitForChange = async (until: MonoTime, signal: AbortSignal, change: ChangeSignal): Promise<void> => {
     const ms = elapsed(clock.mono(), until);
     if (change.signalled || signal.aborted || ms <= 0) return;
@@ -98,7 +98,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
   ): Promise<Granted | Refusal> => {
     const { resource, signal } = asked;
     const yieldUntil = yieldFor(resource, ticket);
-    // Who has it already does not stand in line behind those who wait for it.
+    // The current holder bypasses the queue.
     const isNext = () =>
       ticket.ahead() === 0 || claim(cache.get(resource)?.lease.view, asked.me).kind === "mine";
     const change: ChangeSignal = { signalled: false, wake: undefined };
@@ -114,7 +114,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
         change.signalled = false;
         let until = deadline;
         if (isNext()) {
-          // A wait is long enough for another spec: suspended, deleted, a higher floor.
+          // During the wait, the resource may have been suspended or deleted, or its floor raised.
           const spec = await find(resource);
           if (spec === undefined) return unknownResource(keyOf(resource));
           const step = await tryAcquire(deps, { ...asked, resource: spec, yieldUntil });

@@ -1,4 +1,4 @@
-/** Records who waits for whom, and since when: `kubectl describe pod` shows no probe's body. */
+/** Records why an attempt is waiting, because `kubectl describe pod` does not show a probe's response body. */
 import type { FencedResource } from "../api/fenced-resource.ts";
 import { apiVersion } from "../api/names.ts";
 import type { EventRecorder } from "../kube/events.ts";

@@ -17,8 +17,8 @@ const start = (limits = waitLimits) => {
   return { clock, told, waiters, join, seat };
 };
 
-describe("a queue", () => {
-  it("is first in, first out, and moves up when somebody leaves", () => {
+describe("a wait queue", () => {
+  it("keeps FIFO order when a waiter leaves", () => {
     const { seat, waiters } = start();
     const [a, b, c] = [seat("a"), seat("b"), seat("c")];
     expect([a.ahead(), b.ahead(), c.ahead()]).toEqual([0, 1, 2]);
@@ -29,7 +29,7 @@ describe("a queue", () => {
     expect(waiters.count("shop/orders")).toBe(1);
   });
 
-  it("keeps a place for 5 s between two polls of one attempt, and no longer", async () => {
+  it("keeps an attempt's position for 5 s between polls", async () => {
     const { clock, seat } = start();
     const first = seat("a");
     const b = seat("b");
@@ -45,7 +45,7 @@ describe("a queue", () => {
     expect(seat("a").ahead()).toBe(1);
   });
 
-  it("keeps a place while any poll uses it", async () => {
+  it("keeps an attempt's position while any of its polls is open", async () => {
     const { clock, seat } = start();
     const first = seat("a");
     const second = seat("a");
@@ -59,7 +59,7 @@ describe("a queue", () => {
     expect(b.ahead()).toBe(0);
   });
 
-  it("is not jumped by who asks a second time and leaves: the first poll keeps its place, and counts", async () => {
+  it("keeps and counts an attempt's first poll when a concurrent one leaves", async () => {
     const { seat, waiters } = start();
     const a = seat("a");
     const [waits, asks] = [seat("b"), seat("b")];
@@ -70,13 +70,13 @@ describe("a queue", () => {
     expect(waiters.total()).toBe(1);
   });
 
-  it("is one of many: another resource has its own", () => {
+  it("is separate for each resource", () => {
     const { seat } = start();
     seat("a");
     expect(seat("b", "shop/other").ahead()).toBe(0);
   });
 
-  it("notifies its listeners of how many wait, on each change; and leaves nothing behind", async () => {
+  it("notifies listeners of each change and leaves no entries or timers behind", async () => {
     const { clock, told, seat, waiters } = start();
     let rings = 0;
     const quiet = waiters.onChange("shop/orders", () => {
@@ -95,8 +95,8 @@ describe("a queue", () => {
   });
 });
 
-describe("limits", () => {
-  it("hold per resource, per identity and in all; a place that is there already stays open", () => {
+describe("waiter limits", () => {
+  it("apply per resource, per identity and in total, but not to existing entries", () => {
     const { join, waiters } = start({ perResource: 2, perIdentity: 1, total: 3 });
     expect(join("a")).toBeDefined();
     expect(
@@ -110,7 +110,7 @@ describe("limits", () => {
     expect(waiters.total()).toBe(3);
   });
 
-  it("in all count who has a poll here: one who asks and goes, over and over, takes nobody's room", async () => {
+  it("count only entries with an open poll toward the total", async () => {
     const { clock, join, seat } = start({ perResource: 2, perIdentity: 1, total: 2 });
     for (const resource of ["mine/1", "mine/2", "mine/3"]) seat("a", resource).pause();
     const b = seat("b");
@@ -122,7 +122,7 @@ describe("limits", () => {
     expect(join("d", "shop/other")).toBeUndefined();
   });
 
-  it("are 256, 16 and 10,000 unless somebody says otherwise", () => {
+  it("default to 256 per resource, 16 per identity and 10,000 in total", () => {
     expect(waitLimits).toEqual({ perResource: 256, perIdentity: 16, total: 10_000 });
   });
 });

@@ -23,7 +23,7 @@ const start = async () => {
 };
 
 describe("waiters in the status", () => {
-  it("after a moment, in one write for whatever happened in it", async () => {
+  it("batches changes into one delayed write", async () => {
     const { world, mirror, shown, writes } = await start();
     mirror.note("shop/orders", 1);
     mirror.note("shop/orders", 2);
@@ -43,7 +43,7 @@ describe("waiters in the status", () => {
     expect(writes()).toBe(1);
   });
 
-  it("at most once a second and resource, and the last count wins", async () => {
+  it("writes the latest count at most once per second per resource", async () => {
     const { world, mirror, shown, writes } = await start();
     for (let count = 1; count <= 40; count += 1) {
       mirror.note("shop/orders", count);
@@ -55,7 +55,7 @@ describe("waiters in the status", () => {
     expect(await shown()).toMatchObject({ count: 40 });
   });
 
-  it("not at all where nobody stayed long enough", async () => {
+  it("writes nothing for a brief wait", async () => {
     const { world, mirror, writes } = await start();
     mirror.note("shop/orders", 1);
     mirror.note("shop/orders", 0);
@@ -64,7 +64,7 @@ describe("waiters in the status", () => {
     expect(world.clock.pending()).toBe(0);
   });
 
-  it("one after the other, and not of those who were granted before their turn", async () => {
+  it("writes serially and skips resources that no longer have waiters", async () => {
     const world = await makeWorld();
     const answers: (() => void)[] = [];
     const mirror = makeWaiterStatus({
@@ -92,7 +92,7 @@ describe("waiters in the status", () => {
     expect(answers).toHaveLength(2);
   });
 
-  it("again every 30 s with another count, so that a dead replica can be recognised", async () => {
+  it("increments the heartbeat every 30 s, so that a dead replica can be detected", async () => {
     const { world, mirror, shown } = await start();
     mirror.note("shop/orders", 1);
     await world.clock.advance(1_000);
@@ -103,7 +103,7 @@ describe("waiters in the status", () => {
     expect(second?.beat).toBeGreaterThan(first?.beat ?? Number.NaN);
   });
 
-  it("taken back when nobody waits any more, and when the replica ends", async () => {
+  it("removes the entry when no waiters remain or the replica shuts down", async () => {
     const { world, mirror, shown } = await start();
     mirror.note("shop/orders", 1);
     await world.clock.advance(1_000);
@@ -117,7 +117,7 @@ describe("waiters in the status", () => {
     expect(world.clock.pending()).toBe(0);
   });
 
-  it("later, where the server does not take it now; and for good, where the resource is gone", async () => {
+  it("retries a failed write and stops writing for a deleted resource", async () => {
     const { world, mirror, shown } = await start();
     world.api.fault({ client: "one" }, answered("ServiceUnavailable"));
     mirror.note("shop/orders", 1);

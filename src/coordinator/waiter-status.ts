@@ -7,9 +7,9 @@ import { waiterId } from "./peer-waiters.ts";
 import type { Waiter } from "./wait-queue.ts";
 
 export interface WaiterStatus {
-  /** `waiting` attempts wait for `namespace/name` on this replica, `first` before others. Returns at once. */
+  /** Schedules a report of this replica's waiter count and first waiters for `namespace/name`. Does not block. */
   note: (resource: string, waiting: number, first?: readonly Waiter[]) => void;
-  /** Takes back what this replica has written, as far as `signal` lets it. */
+  /** Removes this replica's status entries, unless `signal` is aborted first. */
   clear(signal: AbortSignal): Promise<void>;
 }
 
@@ -19,10 +19,10 @@ interface Waiting {
 }
 const nobody: Waiting = { waiting: 0, first: [] };
 
-/** At most one write per resource in this time. */
+/** Minimum interval between writes for one resource. */
 const pauseMs = 1_000;
 
-/** While somebody waits the count is written again, so that the controller can see that this replica lives. */
+/** Heartbeat interval while there are waiters. It shows the controller that this replica is alive. */
 const repeatMs = 30_000;
 
 const maxInt32 = 2_147_483_647;
@@ -60,8 +60,8 @@ export const makeWaiterStatus = (
   const queue = makeQueue({
     ...deps,
     name: "waiters",
-    // A slow API server makes many wait, and these writes must not delay the grants that end it. Whoever is granted by then
-    // is not counted at all.
+    // A slow API server causes many waits, and these writes must not compete with the grants that end them. A waiter
+    // that is granted before its write starts is never reported.
     concurrency: 1,
     async reconcile(resource) {
       const now = wanted.get(resource) ?? nobody;

@@ -1,14 +1,17 @@
-/** Checkpoints on their way to a task: each is a write of the API server, so there are few. */
+/** Throttles task checkpoints, because each one is an API server write. */
 import type { Clock } from "../runtime/clock.ts";
 import { slept } from "./wait.ts";
 
-/** From one write to the next, in milliseconds. */
+/** Minimum interval between writes. */
 const pauseMs = 2000;
 
 export interface CheckpointWriter<Checkpoint, Answer> {
-  /** The first one is written at once. Of those that come during a write or the pause after it the last one is, and its answer is for all. */
+  /**
+   * Writes immediately when idle. Checkpoints submitted during a write or the following pause are coalesced: the last
+   * one is written, and all callers receive its result.
+   */
   keep(checkpoint: Checkpoint): Promise<Answer>;
-  /** Resolves when all that was given has its answer; it waits for no pause. */
+  /** Skips the pause and resolves when every submitted checkpoint has a result. */
   flush(): Promise<void>;
 }
 

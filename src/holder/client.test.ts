@@ -7,7 +7,7 @@ import { makeCoordinatorClient } from "./client.ts";
 
 const attempt = "0f8fad5b-d9cb-469f-a165-70867728950e";
 
-/** A client whose requests are all answered by `status` and `body`, or end in `error`. */
+/** A client whose requests all return the given response or fail with the given error. */
 const answering = (answer: { status: number; body?: unknown } | Error) => {
   const sent: JsonRequest[] = [];
   const http: HttpClient = {
@@ -51,7 +51,7 @@ const failed = (message: string, code: string) =>
   new NoAnswer(message, { cause: Object.assign(new Error(message), { code }) });
 
 describe("requests", () => {
-  it("go where the contract says, with tokens as decimal strings", async () => {
+  it("use the documented paths and send tokens as decimal strings", async () => {
     const { client, sent } = answering({ status: 200, body: grant });
     await client.acquire("shop/orders", { attempt, waitMs: 30_000, label: "a" }, 40_000);
     await client.renew("shop/orders", { attempt, token: 9_007_199_254_740_993n as Token }, 1000);
@@ -87,8 +87,8 @@ describe("requests", () => {
   });
 });
 
-describe("answers", () => {
-  it("a grant is read with all its digits", async () => {
+describe("responses", () => {
+  it("parses a granted token without losing precision", async () => {
     expect(await acquire({ status: 200, body: grant })).toMatchObject({
       kind: "ok",
       sentAt: 0,
@@ -96,7 +96,7 @@ describe("answers", () => {
     });
   });
 
-  it("a guarantee that is not known is none", async () => {
+  it("treats an unknown guarantee as Advisory", async () => {
     const body = { ...grant, guarantee: "Quantum" };
     expect(await acquire({ status: 200, body })).toMatchObject({ value: { guarantee: "Advisory" } });
   });
@@ -113,11 +113,11 @@ describe("answers", () => {
     ["a negative term", { ...grant, leaseDurationMs: -1 }],
     ["an endless term", { ...grant, leaseDurationMs: Infinity }],
     ["a term as text", { ...grant, renewAfterMs: "5000" }],
-  ])("a grant with %s grants nothing", async (_, body) => {
+  ])("treats a grant with %s as no response", async (_, body) => {
     expect(await acquire({ status: 200, body })).toMatchObject({ kind: "silent" });
   });
 
-  it("problems are read with what they carry", async () => {
+  it("parses the extension fields of an error response", async () => {
     const body = problem("busy", "shop/orders is held", {
       holder: "user:abc/other",
       aheadOnThisReplica: 3,
@@ -135,7 +135,7 @@ describe("answers", () => {
     });
   });
 
-  it("a loss keeps its reason, and takes no other for one", async () => {
+  it("keeps a known loss reason and drops an unknown one", async () => {
     expect(await renewLost("forced")).toMatchObject({ problem: { code: "lost", reason: "forced" } });
     expect(await renewLost("boredom")).toEqual({
       kind: "refused",
@@ -149,11 +149,11 @@ describe("answers", () => {
     [502, { error: "bad gateway" }, false],
     [429, undefined, false],
     [503, { type: "urn:other:problem:busy", code: "busy" }, false],
-  ])("status %i of somebody else says nothing about the right", async (status, body, lasting) => {
+  ])("treats status %i from another server as no response", async (status, body, lasting) => {
     expect(await acquire({ status, body })).toMatchObject({ kind: "silent", lasting });
   });
 
-  it("a release says whether there was something to give back", async () => {
+  it("reports whether a release freed the lease", async () => {
     expect(await release({ released: true })).toMatchObject({ value: { released: true } });
     expect(await release({ released: false, reason: "forced" })).toMatchObject({
       value: { released: false, reason: "forced" },
@@ -162,7 +162,7 @@ describe("answers", () => {
   });
 });
 
-describe("no answer", () => {
+describe("transport failures", () => {
   it.each([
     ["ECONNREFUSED", false],
     ["ECONNRESET", false],
@@ -171,11 +171,11 @@ describe("no answer", () => {
     ["ERR_TLS_CERT_ALTNAME_INVALID", true],
     ["CERT_HAS_EXPIRED", true],
     ["ERR_SSL_WRONG_VERSION_NUMBER", true],
-  ])("%s: does waiting help?", async (code, lasting) => {
+  ])("classifies %s as transient or permanent", async (code, lasting) => {
     expect(await acquire(failed("the line", code))).toMatchObject({ kind: "silent", lasting });
   });
 
-  it("is one line, without the words of a library where a server speaks plain HTTP", async () => {
+  it("reports one line, and replaces the OpenSSL message for a plain HTTP server", async () => {
     const said =
       "127.0.0.1:80: write EPROTO 40:error:0A:SSL routines:\nwrong version number:tlsany_meth.c:77:";
     expect(await acquire(failed(said, "EPROTO"))).toMatchObject({
@@ -184,7 +184,7 @@ describe("no answer", () => {
     expect(await acquire(failed("two\nlines", "ECONNRESET"))).toMatchObject({ message: "two lines" });
   });
 
-  it("a bug of ours is thrown, not taken for silence", async () => {
+  it("rethrows programming errors", async () => {
     await expect(acquire(new TypeError("from the test"))).rejects.toThrow(TypeError);
   });
 });

@@ -1,4 +1,4 @@
-/** Calls to the coordinator. Every end of a call is a value: a holder decides by it, whatever it is. */
+/** The coordinator's HTTP client. Failures are returned as values, because the holder must handle every outcome. */
 import { traceIdOf, waitedHeader } from "../api/headers.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
@@ -16,10 +16,10 @@ import {
 } from "./wire.ts";
 
 /**
- * - `ok`: done; `sentAt` is read before anything was sent, so that no delay of the answer stretches a right.
- * - `refused`: the coordinator says no, or not now.
- * - `silent`: no answer, or none of the coordinator's. It may or may not have been done. `lasting`: only a change of
- *   address or certificates can correct it.
+ * - `ok`: success. `sentAt` is taken before sending, so that a slow response never extends the lease.
+ * - `refused`: the coordinator returned a permanent or transient error.
+ * - `silent`: no response from the coordinator, so the outcome is unknown. `lasting` means that the address or
+ *   certificates must be fixed.
  */
 export type Reply<T> =
   | { kind: "ok"; sentAt: MonoTime; value: T }
@@ -28,7 +28,7 @@ export type Reply<T> =
 
 export interface AcquireBody {
   attempt: string;
-  /** Milliseconds to wait while another holds it: 0 … 30,000. */
+  /** Milliseconds to wait while the resource is busy: 0 to 30,000. */
   waitMs: number;
   /** Milliseconds already waited; sent as a header. */
   waitedMs?: number;
@@ -40,7 +40,7 @@ export interface HeldBody {
   token: Token;
 }
 
-/** What waiting does not change: whoever answers is not who we trust, or speaks something else. */
+/** Errors that retrying cannot fix: an untrusted server, the wrong protocol or an unreadable file. */
 const lastingCode =
   /^(ERR_TLS_|ERR_SSL_|CERT_|UNABLE_TO_|DEPTH_ZERO_|SELF_SIGNED_|EPROTO|ENOENT|EACCES|EISDIR)/;
 
@@ -49,10 +49,10 @@ const codeOf = (error: unknown): string =>
 
 const oneLine = (text: string): string => text.replaceAll(/\s+/g, " ").trim();
 
-/** What OpenSSL says of an answer in plain text. */
+/** OpenSSL messages for a plaintext response. */
 const plainText = /wrong version number|packet length too long|http request/;
 
-/** Nobody that we trust signed its certificate. */
+/** Error codes for a certificate that no trusted CA signed. */
 const untrusted = /^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_)/;
 
 const silence = (error: NoAnswer): Extract<Reply<never>, { kind: "silent" }> => {
@@ -66,7 +66,7 @@ const silence = (error: NoAnswer): Extract<Reply<never>, { kind: "silent" }> => 
   return { kind: "silent", message: oneLine(message), lasting: lastingCode.test(code) };
 };
 
-/** As it goes over the wire. */
+/** Converts the attempt and token to their wire format. */
 export const heldJson = ({ attempt, token }: HeldBody) => ({ attempt, token: token.toString() });
 
 export interface ClientDeps {
@@ -75,7 +75,7 @@ export interface ClientDeps {
 }
 
 interface CallOptions {
-  /** Left out for a question. */
+  /** Omit for a GET request. */
   body?: unknown;
   headers?: Record<string, string>;
   timeoutMs: number;
@@ -91,7 +91,7 @@ const traceparentOf = (body: unknown): string => {
   return `00-${/^[\da-f]{32}$/.test(traceId) ? traceId : fresh}-${fresh.slice(16)}-00`;
 };
 
-/** One call; `read` gives undefined for a body that is not the coordinator's. */
+/** Sends one request. `read` parses the response body and returns undefined if it is not the coordinator's. */
 export const call = async <T>(
   { http, clock }: ClientDeps,
   path: string,
@@ -119,7 +119,7 @@ export const call = async <T>(
   };
 };
 
-/** Where `namespace/name` is found; `kind` is `resources` or `tasks`. */
+/** The API path for `namespace/name`. `kind` is `resources` or `tasks`. */
 export const pathOf = (kind: string, named: string, verb: string): string => {
   const [namespace = "", name = ""] = named.split("/").map(encodeURIComponent);
   return `/v1/namespaces/${namespace}/${kind}/${name}${verb}`;
@@ -142,12 +142,12 @@ export const makeCoordinatorClient = (deps: ClientDeps) => ({
       signal,
     }),
   owner: (resource: string, timeoutMs: number) => call(deps, of(resource, ""), readOwner, { timeoutMs }),
-  /** `anew`: on a new connection, because the last request got no answer and the open ones may be dead too. */
+  /** The last argument forces a new connection. After a request without a response, pooled ones may be dead too. */
   renew: (resource: string, body: HeldBody, timeoutMs: number, signal?: AbortSignal, anew?: boolean) =>
     call(deps, of(resource, "/renew"), readTerm, { body: heldJson(body), timeoutMs, signal, anew }),
   release: (resource: string, body: HeldBody, timeoutMs: number, signal?: AbortSignal) =>
     call(deps, of(resource, "/release"), readRelease, { body: heldJson(body), timeoutMs, signal }),
-  /** Takes the resource away from whoever holds it. `reason` goes on record. */
+  /** Force-releases the current holder's lease and records `reason`. */
   force: (resource: string, reason: string, timeoutMs: number, signal?: AbortSignal) =>
     call(deps, of(resource, "/force-release"), readForce, { body: { reason }, timeoutMs, signal }),
 });

@@ -17,7 +17,7 @@ interface Bench {
   clock: FakeClock;
   coordinator: FakeCoordinator;
   holding: HolderAttempt;
-  /** States in the order in which a listener heard of them. */
+  /** States in the order in which a listener received them. */
   states: string[];
   views: HoldView[];
   giveUp: AbortController;
@@ -62,8 +62,8 @@ const held = async (
   return bench;
 };
 
-describe("a right that is renewed", () => {
-  it("is held with its token and guarantee, and stays so over many terms", async () => {
+describe("successful renewals", () => {
+  it("keep the token and guarantee over many lease durations", async () => {
     const bench = await held();
     expect(await bench.holding.granted).toMatchObject({ kind: "granted", token: 41n, guarantee: "Advisory" });
     await bench.clock.advance(60_000);
@@ -74,7 +74,7 @@ describe("a right that is renewed", () => {
       expect(call).toMatchObject({ verb: "renew", token: 41n, attempt: bench.holding.attempt });
   });
 
-  it("counts from the moment the request was sent, not from its answer", async () => {
+  it("measure the lease from when the request was sent, not from the response", async () => {
     const bench = begin((coordinator, clock) => {
       coordinator.answers.acquire = async () => {
         await clock.sleep(3000);
@@ -90,12 +90,12 @@ describe("a right that is renewed", () => {
     expect(bench.states).toEqual(["held", "uncertain", "lost"]);
   });
 
-  it("follows a term that becomes shorter or longer", async () => {
+  it("follow a lease duration that becomes shorter or longer", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () => termOf(3000, 1000);
     });
     await bench.clock.advance(5000);
-    // Others wait no longer than that, whatever was promised before.
+    // Other attempts wait only for the latest duration, even if an earlier one was longer.
     expect(bench.holding.view().safeForMs).toBe(2700);
     await bench.clock.advance(20_000);
     expect(bench.coordinator.count("renew")).toBe(21);
@@ -105,7 +105,7 @@ describe("a right that is renewed", () => {
     expect(state(bench)).toBe("held");
   });
 
-  it("renews in time whatever interval is answered", async () => {
+  it("clamp the renewal interval that the coordinator returns", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.acquire = () => grantOf(41n, { renewAfterMs: 14_000 });
       coordinator.answers.renew = () => termOf(15_000, 0);
@@ -117,8 +117,8 @@ describe("a right that is renewed", () => {
   });
 });
 
-describe("renewals that fail", () => {
-  it("lost ones before the deadline make it uncertain, then held again with the same token", async () => {
+describe("failed renewals", () => {
+  it("becomes uncertain, then held with the same token if a retry succeeds before the deadline", async () => {
     for (const lost of [1, 2, 3]) {
       const bench = await held((coordinator) => {
         coordinator.answers.renew = () =>
@@ -134,7 +134,7 @@ describe("renewals that fail", () => {
     }
   });
 
-  it("beyond the deadline it is lost, once and for good", async () => {
+  it("loses the lease permanently at the deadline", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () => ({ silent: "reset" });
     });
@@ -150,14 +150,14 @@ describe("renewals that fail", () => {
     expect(bench.clock.pending()).toBe(0);
   });
 
-  it("black hole: lost by the deadline while a renewal hangs", async () => {
+  it("loses the lease at the deadline while a renewal hangs", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = hangs;
     });
     await bench.clock.advance(13_500);
     expect(bench.holding.view()).toMatchObject({ state: "lost", reason: "deadline", safeForMs: 0 });
     expect(bench.holding.view().token).toBeUndefined();
-    // Late ones were given up for new connections, instead of waiting for the first.
+    // Each overdue renewal was retried on a new connection.
     expect(bench.coordinator.count("renew")).toBe(3);
   });
 
@@ -165,7 +165,7 @@ describe("renewals that fail", () => {
     [3000, 15_000],
     [8000, 15_000],
     [12_000, 3_600_000],
-  ])("answers that take %d ms each cost nobody a right of %d ms", async (slowMs, termMs) => {
+  ])("keeps the lease with a latency of %d ms and a duration of %d ms", async (slowMs, termMs) => {
     const bench = await held((coordinator, clock) => {
       coordinator.answers.acquire = () => grantOf(41n, { leaseDurationMs: termMs, renewAfterMs: termMs / 3 });
       coordinator.answers.renew = async () => {
@@ -176,11 +176,11 @@ describe("renewals that fail", () => {
     await bench.clock.advance(40 * termMs);
     expect(bench.holding.lost.aborted).toBe(false);
     expect(new Set(bench.states)).toEqual(new Set(["held", "uncertain"]));
-    // Where it helps nobody, nothing is asked twice: one for each interval, and one for each that was late.
+    // At most one request per interval, plus one retry for each that was overdue.
     expect(bench.coordinator.count("renew")).toBeLessThanOrEqual(2 * 120 + 1);
   });
 
-  it("an answer that was overtaken changes neither pace nor what is remembered", async () => {
+  it("ignores a response that arrives after that of a newer renewal", async () => {
     const sent: number[] = [];
     const bench = await held(
       (coordinator, clock) => {
@@ -198,7 +198,7 @@ describe("renewals that fail", () => {
     expect(sent).toEqual(sent.toSorted((one, other) => one - other));
   });
 
-  it("a late refusal ends the right at once, a late failure says nothing", async () => {
+  it("loses the lease on a late rejection, but ignores a late transient failure", async () => {
     const answers = [problemOf("store_unavailable"), termOf(), problemOf("lost", { reason: "forced" })];
     const bench = await held((coordinator, clock) => {
       coordinator.answers.renew = async () => {
@@ -213,7 +213,7 @@ describe("renewals that fail", () => {
     expect(bench.holding.view()).toMatchObject({ state: "lost", reason: "forced" });
   });
 
-  it("a renewal that was applied and not answered is repeated, and the state stays", async () => {
+  it("retries a renewal with an unknown outcome and keeps the lease", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () =>
         coordinator.count("renew") % 2 === 1 ? problemOf("outcome_unknown") : termOf();
@@ -224,7 +224,7 @@ describe("renewals that fail", () => {
     expect(bench.holding.lost.aborted).toBe(false);
   });
 
-  it("a storm of 503 and refused connections is ridden out if it ends in time", async () => {
+  it("keeps retrying through 503 responses and refused connections", async () => {
     const bench = await held((coordinator, clock) => {
       coordinator.answers.renew = () => {
         if (clock.mono() > 13_000) return termOf();
@@ -241,7 +241,7 @@ describe("renewals that fail", () => {
     expect(bench.states.at(-1)).toBe(bench.holding.lost.aborted ? "lost" : "held");
   });
 
-  it("answers that only a person can correct leave it uncertain until the deadline: a bearer may yet be renewed", async () => {
+  it("stays uncertain after an authentication error, because the bearer token may be rotated", async () => {
     const bench = await held((coordinator, clock) => {
       coordinator.answers.renew = () => (clock.mono() < 9000 ? problemOf("unauthenticated") : termOf());
     });
@@ -251,7 +251,7 @@ describe("renewals that fail", () => {
     expect(state(bench)).toBe("held");
   });
 
-  it("retries are quick, jittered, and never a burst", async () => {
+  it("retries quickly, with jitter and without bursts", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () => ({ silent: "reset" });
     });
@@ -266,8 +266,8 @@ describe("renewals that fail", () => {
   });
 });
 
-describe("a renewal that is refused", () => {
-  it.each(["superseded", "released", "forced", "deleted"] as const)("is lost: %s", async (reason) => {
+describe("a rejected renewal", () => {
+  it.each(["superseded", "released", "forced", "deleted"] as const)("loses the lease with reason %s", async (reason) => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () => problemOf("lost", { reason });
     });
@@ -279,8 +279,8 @@ describe("a renewal that is refused", () => {
   });
 });
 
-describe("a process that was stopped", () => {
-  it("knows of its loss before anything else, whatever answers lie ready", async () => {
+describe("a suspended process", () => {
+  it("detects the loss before processing pending responses", async () => {
     const answer = Promise.withResolvers<ReturnType<typeof termOf>>();
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () => answer.promise;
@@ -293,7 +293,7 @@ describe("a process that was stopped", () => {
     expect(bench.states).toEqual(["held", "lost"]);
   });
 
-  it("the answer of a renewal does not bring it back, though the coordinator kept the lease alive", async () => {
+  it("does not regain the lease from a successful renewal received after the deadline", async () => {
     const bench = await held((coordinator, clock) => {
       coordinator.answers.renew = async () => {
         await clock.sleep(1000);
@@ -301,7 +301,7 @@ describe("a process that was stopped", () => {
       };
     });
     await bench.clock.advance(5500);
-    // Timers are late, and the answer comes before that of the deadline fires.
+    // Timers are delayed, so the response arrives before the deadline timer fires.
     bench.clock.suspend(8000);
     await bench.clock.advance(1);
     expect(bench.states).toEqual(["held", "lost"]);
@@ -309,7 +309,7 @@ describe("a process that was stopped", () => {
     expect(bench.coordinator.calls.at(-1)).toMatchObject({ verb: "release", token: 41n });
   });
 
-  it("sends no renewal for a right that it lost while it stood still", async () => {
+  it("does not renew a lease that expired during the suspension", async () => {
     const bench = await held();
     bench.clock.suspend(20_000);
     await bench.clock.advance(20_000);
@@ -317,7 +317,7 @@ describe("a process that was stopped", () => {
     expect(bench.coordinator.count("renew")).toBe(0);
   });
 
-  it("goes on where the gap was short", async () => {
+  it("keeps the lease after a short suspension", async () => {
     const bench = await held();
     bench.clock.suspend(9000);
     await bench.clock.advance(0);
@@ -326,8 +326,8 @@ describe("a process that was stopped", () => {
   });
 });
 
-describe("giving back", () => {
-  it("is one request with attempt and token, and final", async () => {
+describe("release", () => {
+  it("sends one request and stops renewing", async () => {
     const bench = await held();
     const first = bench.holding.release();
     expect(await first).toEqual({ kind: "released" });
@@ -340,7 +340,7 @@ describe("giving back", () => {
     expect(bench.clock.pending()).toBe(0);
   });
 
-  it("interrupts a renewal that hangs, and is bounded itself", async () => {
+  it("aborts a hanging renewal and times out after 2 s", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = hangs;
       coordinator.answers.release = hangs;
@@ -352,14 +352,14 @@ describe("giving back", () => {
     expect(state(bench)).toBe("released");
   });
 
-  it("says what the coordinator says", async () => {
+  it("returns the coordinator's loss reason", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.release = () => ({ value: { released: false, reason: "forced" } });
     });
     expect(await bench.holding.release()).toEqual({ kind: "gone", reason: "forced" });
   });
 
-  it("a failing listener disturbs neither the right nor the other listeners", async () => {
+  it("a failing listener affects neither the lease nor other listeners", async () => {
     const bench = begin();
     const seen: string[] = [];
     bench.holding.subscribe(() => {
@@ -372,7 +372,7 @@ describe("giving back", () => {
   });
 });
 
-describe("a right of a process before this one", () => {
+describe("a lease resumed after a restart", () => {
   const resumed = (
     safeForMs: number,
     prepare?: (coordinator: FakeCoordinator, clock: FakeClock) => void,
@@ -382,7 +382,7 @@ describe("a right of a process before this one", () => {
       resume: { grant: grantOf(41n).value, safeForMs },
     });
 
-  it("is uncertain until it is renewed, at once and without an acquire", async () => {
+  it("is uncertain until an immediate renewal succeeds, and needs no acquire", async () => {
     const bench = resumed(8000);
     expect(bench.holding.view()).toMatchObject({ state: "uncertain", token: 41n, safeForMs: 8000 });
     await bench.clock.advance(0);
@@ -392,7 +392,7 @@ describe("a right of a process before this one", () => {
     expect(bench.coordinator.calls[0]).toMatchObject({ verb: "renew", attempt: bench.holding.attempt });
   });
 
-  it("is lost by its old deadline if nobody renews it", async () => {
+  it("is lost at its original deadline if no renewal succeeds", async () => {
     const bench = resumed(8000, (coordinator) => {
       coordinator.answers.renew = hangs;
     });
@@ -403,7 +403,7 @@ describe("a right of a process before this one", () => {
     expect(await bench.holding.granted).toEqual({ kind: "lost", reason: "deadline" });
   });
 
-  it.each([0, -1, -Infinity])("with %d ms left it is lost, and given back all the same", async (left) => {
+  it.each([0, -1, -Infinity])("is lost with %d ms left, but can still be released", async (left) => {
     const bench = resumed(left);
     expect(state(bench)).toBe("lost");
     await settle();
@@ -413,8 +413,8 @@ describe("a right of a process before this one", () => {
   });
 });
 
-describe("a right that is let go", () => {
-  it("is renewed no more, given back by nobody, and lost by its deadline", async () => {
+describe("letGo", () => {
+  it("stops renewing without releasing, and loses the lease at its deadline", async () => {
     const bench = await held();
     await bench.clock.advance(2000);
     bench.holding.letGo();
@@ -425,8 +425,8 @@ describe("a right that is let go", () => {
   });
 });
 
-describe("an end that nobody knows", () => {
-  it("is asked for again", async () => {
+describe("a release with an unknown outcome", () => {
+  it("is sent again on the next call", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.release = () =>
         coordinator.count("release") === 1 ? { silent: "reset" } : { value: { released: true } };

@@ -1,8 +1,8 @@
 /**
- * One acquisition from the first request to the release: the loop behind agent, `exec` and client library.
+ * Runs one acquisition from the first request to the release, for the agent, `exec` and the client library.
  *
- * What may be believed is decided by src/core/hold.ts; here it is only asked at the right moments. A request without an
- * answer is repeated with the same attempt: it is the same acquisition, whatever became of the first.
+ * src/core/hold.ts defines the state machine; this file feeds it events. A request without a response is retried with
+ * the same attempt, so it belongs to the same acquisition whether or not the first was applied.
  */
 import { traceIdOf } from "../api/headers.ts";
 import type { Hold } from "../core/hold.ts";
@@ -42,9 +42,9 @@ export interface HolderDeps extends RuntimeDeps {
 
 export type ReleaseEnd =
   | { kind: "released" }
-  /** The coordinator says that the right was not there any more. */
+  /** The coordinator reported that the lease had already ended. */
   | { kind: "gone"; reason: LossReason }
-  /** Nobody knows; it ends with its term at the latest. */
+  /** The outcome is unknown. If the release failed, the lease expires after its duration. */
   | { kind: "unknown"; detail: string }
   | { kind: "never_held" };
 
@@ -53,24 +53,25 @@ export interface HolderAttempt {
   readonly attempt: string;
   /** Settles once; never rejects. */
   readonly granted: Promise<WaitEnd>;
-  /** Aborted with a HoldLost on loss. Final: this attempt never holds again. */
+  /** Aborted with HoldLost when the lease is lost. This attempt never regains it. */
   readonly lost: AbortSignal;
-  /** The state now: the deadline is judged before anything is reported. */
+  /** The current state, after checking the deadline. */
   view(): HoldView;
   subscribe(listener: (view: HoldView) => void): () => void;
-  /** Renews no more and gives nothing back: the right runs out by its own term, and is then lost by `deadline`. */
+  /** Stops renewing without releasing. The lease expires and is lost with reason `deadline`. */
   letGo(): void;
   /**
-   * Ends the wait or the renewals and gives the right back; each request takes at most 2 s. To be called in every case,
-   * once the work is over: also after a wait without a right (a grant may have come too late to be one) and after a
-   * loss by `deadline` (a renewal that was under way may have kept the lease alive). Asks again after an end that was
-   * `unknown`.
+   * Stops waiting or renewing and releases the lease. Each request takes at most 2 s. Call it again to retry an
+   * `unknown` result.
+   *
+   * Always call it when the work ends, even after a failed wait (a grant may have arrived too late to use) or a loss by
+   * `deadline` (a renewal in flight may have extended the lease).
    */
   release(): Promise<ReleaseEnd>;
 }
 
 export interface Holder {
-  /** Starts at once. `signal` ends the wait; what is held is given back by `release`. */
+  /** Starts acquiring immediately. `signal` cancels only the wait; use `release` to release a held lease. */
   hold(options: HoldOptions, signal?: AbortSignal): HolderAttempt;
 }
 
@@ -78,7 +79,7 @@ export const makeHolder = (deps: HolderDeps): Holder => ({
   hold: (options, signal) => start(deps, options, signal),
 });
 
-/** What is shown of a grant for as long as it lasts. */
+/** The details of a grant that are reported while it lasts. */
 const notesOf = ({ guarantee, openEffects }: Grant): HoldNotes => ({
   guarantee,
   ...(openEffects === undefined ? {} : { openEffects }),
@@ -95,7 +96,7 @@ const start = (
   const logFields = () => ({ holder: known?.holder, token: known?.token, traceId: traceIdOf(attempt) });
   const right = makeRight({ resource, first: firstOf(resume, clock), clock, log, logFields });
   const granted = Promise.withResolvers<WaitEnd>();
-  /** Aborted when nothing more is asked for: on loss, at the end of the wait without a right, by release. */
+  /** Aborted to stop all requests: on loss, after a failed wait, or on release. */
   const over = new AbortController();
   const stop = (): void => over.abort();
   right.lost.addEventListener("abort", stop, { once: true });
@@ -153,7 +154,7 @@ const start = (
     options.onTerm?.(answer);
   };
 
-  /** A bug: the state is left to the deadline, which a right without renewals meets soon. */
+  /** Handles a bug in the loop. Renewals have stopped, so the lease is lost at its deadline. */
   const failed = (error: unknown): void => {
     const cause = errorOf(error);
     log.error({ resource, attempt, error: cause }, "the holder's loop failed");
@@ -161,13 +162,13 @@ const start = (
     right.step({ kind: "doubt" });
   };
 
-  /** Until the right is lost or given back. A grant with too little time left is renewed before it is reported. */
+  /** Renews until the lease is lost or released. A grant with too little time left is renewed before it is reported. */
   const keepRenewing = async (grant: KnownGrant): Promise<void> => {
     const { token } = grant;
     const notes = notesOf(grant);
     let everyMs = renewEveryMs(grant);
     let next = right.now().state === "renewing" ? clock.mono() : after(grant.sentAt, everyMs);
-    /** When the newest renewal that was answered was sent. */
+    /** Send time of the newest successful renewal. */
     let answered = grant.sentAt;
     let failures = 0;
 
@@ -176,12 +177,12 @@ const start = (
         endWait({ ...grant, kind: "granted" });
     };
 
-    /** `late`: newer renewals were sent since, so that a failure of this one is ignored. */
+    /** `late` means that newer renewals were sent since, so a transient failure of this one is ignored. */
     const handleReply = (reply: Reply<Term>, late: boolean): void => {
       if (over.signal.aborted) return;
       if (reply.kind === "ok") {
         const { sentAt, value } = reply;
-        // A renewal that was sent later has been answered already: its term is the one in the Lease.
+        // A newer renewal has already succeeded, and the Lease contains its duration.
         if (sentAt < answered) return;
         answered = sentAt;
         failures = 0;
@@ -196,7 +197,7 @@ const start = (
         const reason = problem.reason ?? "superseded";
         return void right.step({ kind: "refused", reason }, { ...notes, trouble: problem.detail });
       }
-      // An earlier renewal was answered meanwhile: the next one is not due yet.
+      // If an earlier renewal succeeded meanwhile, the next one is not due yet.
       if (late || clock.mono() < next) return;
       failures += 1;
       const detail = reply.kind === "refused" ? reply.problem.detail : reply.message;
@@ -212,10 +213,10 @@ const start = (
     for (;;) {
       const due = next;
       await slept(clock, elapsed(clock.mono(), due), over.signal);
-      // A process that stood still may find this timer due before that of the deadline.
+      // After a suspension this timer can fire before the deadline timer, so check the deadline first.
       right.now();
       if (over.signal.aborted) return;
-      // The answer to a late renewal came meanwhile.
+      // An overdue renewal succeeded during the sleep.
       if (next !== due) continue;
       const asked = client.renew(resource, held(token), renewAnswerMs(everyMs), over.signal, failures > 0);
       const reply = await inTime(clock, asked, renewLateMs(everyMs), (late) => handleReply(late, true));
@@ -269,7 +270,7 @@ const start = (
   };
 };
 
-/** The reply, or silence once it is late; then `late` hears it when it comes after all. */
+/** Resolves with the reply, or with `silent` after `lateMs`. A reply that arrives after that is passed to `late`. */
 const inTime = <T>(
   clock: Clock,
   asked: Promise<Reply<T>>,
@@ -289,7 +290,7 @@ const inTime = <T>(
     asked.finally(cancel).then((reply) => settle(reply), reject);
   });
 
-/** What a process before this one was promised is doubted until it is renewed. */
+/** The initial state. A lease resumed from an earlier process is uncertain until it is renewed. */
 const firstOf = (resume: Resume | undefined, clock: Clock): Hold =>
   resume === undefined
     ? { state: "waiting" }
@@ -300,7 +301,7 @@ const firstOf = (resume: Resume | undefined, clock: Clock): Hold =>
         safeUntil: after(clock.mono(), resume.safeForMs),
       };
 
-/** How the wait ended for one whose grant never became a right. */
+/** The result of a wait that ended without a usable lease. */
 const withoutRight = (hold: Hold, end: AcquireAnswer): NoGrant => {
   if (hold.state === "lost") return { kind: "lost", reason: hold.reason };
   return end.kind === "granted" ? { kind: "given_up" } : end;

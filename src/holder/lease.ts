@@ -1,8 +1,8 @@
 /**
- * What a holder believes of its right, for whoever listens.
+ * Tracks the holder's local lease state and notifies listeners.
  *
- * The state is stepped by src/core/hold.ts alone. A timer on `safeUntil` makes a right lost even while a renewal hangs;
- * where that timer is late itself (a stopped process, a blocked loop), the deadline is judged by whatever comes first.
+ * All transitions come from src/core/hold.ts. A timer at `safeUntil` marks the lease lost even while a renewal hangs.
+ * Every read and event also checks the deadline, in case a suspension or a blocked event loop delays that timer.
  */
 import { FencelineError } from "../core/error.ts";
 import type { Guarantee } from "../core/resource.ts";
@@ -28,42 +28,42 @@ export class HoldLost extends FencelineError {
   }
 }
 
-/** A right as people and apps see it at one moment. */
+/** A snapshot of the lease state for users and applications. */
 export interface HoldView {
   state: HoldState;
-  /** While `held` or `uncertain`. */
+  /** Set while `held` or `uncertain`. */
   token?: Token;
   guarantee?: Guarantee;
-  /** Effects outside without a known end when it was granted: what owners before may have left. */
+  /** Number of unresolved side effects left by earlier holders, at the time of the grant. */
   openEffects?: number;
-  /** Milliseconds for which the right is still safe. */
+  /** Milliseconds until the local deadline. */
   safeForMs: number;
-  /** With `lost`. */
+  /** Set when `lost`. */
   reason?: LossReason;
-  /** Who holds it, as the Lease says, while this one waits. */
+  /** The current holder, while this attempt is waiting. */
   waitingFor?: string;
-  /** How many wait before this one, on the replica that answered last. */
+  /** Number of earlier waiters on the replica that responded last. */
   ahead?: number;
-  /** With `waitingFor`: who has it and since when, in one line. */
+  /** One line with the current holder and its acquire time. Set with `waitingFor`. */
   detail?: string;
   /** Why the last call failed, in one line, until one succeeds. */
   trouble?: string;
 }
 
-/** What is worth knowing beside the state; it decides nothing. */
+/** Informational fields that never affect state transitions. */
 export type HoldNotes = Pick<
   HoldView,
   "guarantee" | "openEffects" | "waitingFor" | "ahead" | "detail" | "trouble"
 >;
 
 export interface Right {
-  /** The state after `event`; `notes` replace those before. Notifies listeners of what changed. */
+  /** Applies `event`, replaces the notes if given, notifies listeners of any change and returns the new state. */
   step: (event: HoldEvent, notes?: HoldNotes) => Hold;
-  /** As {@link step} where only time passed. */
+  /** Like {@link step}, but only checks the deadline. */
   now: (notes?: HoldNotes) => Hold;
   notes: () => HoldNotes;
   view: () => HoldView;
-  /** `listener` hears every change from now on; returns what ends that. */
+  /** Calls `listener` on every later change. Returns a function that unsubscribes. */
   subscribe: (listener: (view: HoldView) => void) => () => void;
   /** Aborted with {@link HoldLost} on loss. */
   readonly lost: AbortSignal;
@@ -71,7 +71,7 @@ export interface Right {
 
 interface RightDeps {
   resource: string;
-  /** What it begins as. */
+  /** The initial state. */
   first: Hold;
   clock: Clock;
   log: Logger;
@@ -112,7 +112,7 @@ export const makeRight = ({ resource, first, clock, log, logFields }: RightDeps)
     }
   };
 
-  /** A timer may fire a little early by this clock: then it is set again. */
+  /** Sets the deadline timer. It rearms itself, because a timer can fire slightly early by the monotonic clock. */
   const arm = (): void => {
     cancelTimer?.();
     if (hold.state !== "held" && hold.state !== "uncertain") return;
@@ -125,7 +125,7 @@ export const makeRight = ({ resource, first, clock, log, logFields }: RightDeps)
   const step = (event: HoldEvent, next: HoldNotes = notes, now: MonoTime = clock.mono()): Hold => {
     const before = hold;
     hold = stepHold(hold, event, now);
-    // Most who ask find that nothing has changed.
+    // Fast path: most calls change nothing.
     if (hold === before && next === notes) return hold;
     notes = next;
     if (hold !== before) arm();

@@ -1,4 +1,4 @@
-/** Calls about a FencedTask, by who holds its resource or decides about it. Read by hand, as in wire.ts. */
+/** The FencedTask client for holders and operators. Like wire.ts, it parses responses without a schema library. */
 import type { TaskState } from "../core/task.ts";
 import { elapsed } from "../core/time.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
@@ -8,13 +8,13 @@ import { slept } from "./wait.ts";
 import { isFields } from "./wire.ts";
 
 export interface TaskCheckpoint {
-  /** Grows with each one. */
+  /** Increases with each checkpoint. */
   sequence: number;
   value: string;
 }
 
 export interface TaskSeen {
-  /** `namespace/name` of what each attempt holds. */
+  /** `namespace/name` of the FencedResource that each attempt holds. */
   resource: string;
   state: TaskState | (string & {});
   reason: string;
@@ -63,7 +63,7 @@ const readKept = (body: unknown) => {
 
 const of = (task: string, verb = "") => pathOf("tasks", task, verb);
 
-/** With the token as it goes over the wire. */
+/** Converts the token in a request body to its wire format. */
 const json = (body: HeldBody) => ({ ...body, ...heldJson(body) });
 
 type End = HeldBody & { outcome: "Succeeded" | "Failed" | "Moved"; reason?: string };
@@ -72,7 +72,7 @@ type End = HeldBody & { outcome: "Succeeded" | "Failed" | "Moved"; reason?: stri
 export const makeTaskClient = (deps: ClientDeps) => ({
   read: (task: string, timeoutMs: number, signal?: AbortSignal) =>
     call(deps, of(task), readSeen, { timeoutMs, signal }),
-  /** Nothing may be done for the task before this is answered. `id` names the Job, where there is one. */
+  /** Work on the task must not start until this succeeds. `id` is the name of the Job, if any. */
   begin: (
     task: string,
     body: HeldBody & { id?: string; working?: boolean },
@@ -89,13 +89,10 @@ export const makeTaskClient = (deps: ClientDeps) => ({
 
 export type TaskClient = ReturnType<typeof makeTaskClient>;
 
-/** Anything but what was asked for. */
+/** Any unsuccessful reply. */
 export type Unanswered = Exclude<Reply<never>, { kind: "ok" }>;
 
-/**
- * Asks again while there is no answer, or one that passes by itself: for `forMs`, or until `signal` is aborted. Every
- * call about a task may be repeated as it stands.
- */
+/** Retries transient failures for `forMs`, or until `signal` is aborted. Every task request is safe to repeat. */
 export const insist = async <T>(
   { clock, random, onPause }: { clock: Clock; random: Random; onPause?: (reply: Unanswered) => void },
   forMs: number,

@@ -38,14 +38,14 @@ const begin = (
 
 const busy = () => problemOf("busy", { holder: "user:abc/other", ahead: 2, retryAfterMs: 1000 });
 
-/** Waits as long as it is asked to, as the coordinator does. */
+/** Returns busy after the requested wait, as the coordinator does. */
 const busyAfterWait = async (coordinator: FakeCoordinator, clock: FakeClock) => {
   await clock.sleep(coordinator.calls.at(-1)?.waitMs ?? 0);
   return busy();
 };
 
 describe("waiting for another holder", () => {
-  it("asks once without waiting, then in long polls with the same attempt, until granted", async () => {
+  it("sends one immediate request, then long-polls with the same attempt until granted", async () => {
     const bench = begin((coordinator, clock) =>
       clock.mono() < 100_000 ? busyAfterWait(coordinator, clock) : grantOf(42n),
     );
@@ -61,7 +61,7 @@ describe("waiting for another holder", () => {
     expect(bench.holding.view().waitingFor).toBeUndefined();
   });
 
-  it("gives up after the wait, and says who holds it", async () => {
+  it("times out with busy and reports the holder", async () => {
     const bench = begin(busyAfterWait, { waitMs: 45_000 });
     await bench.clock.advance(44_999);
     expect(bench.seen.end).toBeUndefined();
@@ -73,20 +73,20 @@ describe("waiting for another holder", () => {
     expect(bench.clock.pending()).toBe(0);
   });
 
-  it("does not wait at all where it may not", async () => {
+  it("does not wait when waitMs is 0", async () => {
     const bench = begin(busy, { waitMs: 0 });
     await settle();
     expect(bench.seen.end).toMatchObject({ kind: "busy" });
     expect(bench.coordinator.count("acquire")).toBe(1);
   });
 
-  it("is not drawn into a busy loop by a coordinator that never waits", async () => {
+  it("backs off if the coordinator ends long polls immediately", async () => {
     const bench = begin(busy);
     await bench.clock.advance(60_000);
     expect(bench.coordinator.count("acquire")).toBeLessThan(62);
   });
 
-  it("is ended by its signal, also while a request hangs", async () => {
+  it("stops when the signal is aborted, even while a request hangs", async () => {
     const bench = begin(hangs);
     await bench.clock.advance(1000);
     bench.giveUp.abort();
@@ -95,7 +95,7 @@ describe("waiting for another holder", () => {
     expect(bench.clock.pending()).toBe(0);
   });
 
-  it("does not run on a grant that met the signal, and gives it back", async () => {
+  it("does not use a grant that races with the abort, and releases it", async () => {
     const bench = begin(() => grantOf(7n));
     bench.holding.subscribe(() => bench.giveUp.abort());
     await settle();
@@ -105,9 +105,9 @@ describe("waiting for another holder", () => {
   });
 });
 
-describe("answers that pass by themselves", () => {
+describe("transient errors", () => {
   it.each(["boundary_closed", "outcome_unknown", "store_unavailable", "not_ready"] as const)(
-    "%s: the same attempt again, also for one that does not wait",
+    "retries %s with the same attempt, even when waitMs is 0",
     async (code) => {
       const bench = begin(
         (coordinator) =>
@@ -126,14 +126,14 @@ describe("answers that pass by themselves", () => {
     ["outcome_unknown", "unreachable"],
     ["store_unavailable", "unreachable"],
     ["overloaded", "busy"],
-  ])("%s ends the wait as %s when it does not pass, in few requests", async (code, kind) => {
+  ])("persistent %s ends the wait as %s after a bounded number of requests", async (code, kind) => {
     const bench = begin(() => problemOf(code), { waitMs: 5000 });
     await bench.clock.advance(20_000);
     expect(bench.seen.end).toMatchObject({ kind });
     expect(bench.coordinator.count("acquire")).toBeLessThan(12);
   });
 
-  it("a lost answer is asked for again, and the grant is the same one", async () => {
+  it("retries with the same attempt after a lost response", async () => {
     const bench = begin((coordinator) =>
       coordinator.count("acquire") === 1 ? { silent: "reset" } : grantOf(9n),
     );
@@ -142,7 +142,7 @@ describe("answers that pass by themselves", () => {
     expect(new Set(bench.coordinator.calls.map((call) => call.attempt)).size).toBe(1);
   });
 
-  it("is patient with a coordinator that answered once, and asks ever more seldom", async () => {
+  it("keeps retrying with backoff once the coordinator has responded", async () => {
     const bench = begin(
       (coordinator) => (coordinator.count("acquire") === 1 ? busy() : { silent: "refused" }),
       {
@@ -156,7 +156,7 @@ describe("answers that pass by themselves", () => {
   });
 });
 
-describe("answers that end the wait", () => {
+describe("errors that end the wait", () => {
   it.each([
     "forbidden",
     "unauthenticated",
@@ -165,7 +165,7 @@ describe("answers that end the wait", () => {
     "tokens_exhausted",
     "issuer_mismatch",
     "a_code_of_the_future",
-  ])("%s, at once and with its words", async (code) => {
+  ])("returns %s immediately with its detail", async (code) => {
     const bench = begin(() => problemOf(code));
     await settle();
     expect(bench.seen.end).toEqual({ kind: "refused", code, detail: `${code}, says the test` });
@@ -173,7 +173,7 @@ describe("answers that end the wait", () => {
     expect(bench.clock.pending()).toBe(0);
   });
 
-  it("an attempt that ended before", async () => {
+  it("returns lost for an attempt that has already ended", async () => {
     const bench = begin(() => problemOf("lost", { reason: "forced" }));
     await settle();
     expect(bench.seen.end).toEqual({ kind: "lost", reason: "forced" });
@@ -181,7 +181,7 @@ describe("answers that end the wait", () => {
     expect(bench.holding.lost.aborted).toBe(true);
   });
 
-  it("nobody there, after the time for a first contact", async () => {
+  it("returns unreachable after contactMs without a response", async () => {
     const bench = begin(() => ({ silent: "connection refused" }), { contactMs: 10_000 });
     await bench.clock.advance(9000);
     expect(bench.seen.end).toBeUndefined();
@@ -189,14 +189,14 @@ describe("answers that end the wait", () => {
     expect(bench.seen.end).toEqual({ kind: "unreachable", detail: "connection refused" });
   });
 
-  it("the wrong server, at once", async () => {
+  it("returns unreachable immediately for an untrusted server", async () => {
     const bench = begin(() => ({ silent: "certificate not trusted", lasting: true }));
     await settle();
     expect(bench.seen.end).toEqual({ kind: "unreachable", detail: "certificate not trusted" });
   });
 });
 
-/** Granted token 42, when its term is long over. */
+/** Receives token 42 after its lease duration has elapsed. */
 const beginLate = (renew: FakeCoordinator["answers"]["renew"], options: Partial<HoldOptions> = {}) => {
   const bench = begin(async (coordinator, clock) => {
     if (coordinator.count("acquire") === 1) return busy();
@@ -207,8 +207,8 @@ const beginLate = (renew: FakeCoordinator["answers"]["renew"], options: Partial<
   return bench;
 };
 
-describe("a grant that came late", () => {
-  it("makes nothing held nor lost: it renews at once, and that makes it held", async () => {
+describe("a grant received after its deadline", () => {
+  it("is renewed immediately and becomes held only when the renewal succeeds", async () => {
     const answer = Promise.withResolvers<ReturnType<typeof termOf>>();
     const bench = beginLate(() => answer.promise);
     await bench.clock.advance(20_000);
@@ -221,14 +221,14 @@ describe("a grant that came late", () => {
     expect(bench.states).toEqual(["waiting", "held"]);
   });
 
-  it("is lost where the renewal says so", async () => {
+  it("is lost if the renewal is rejected", async () => {
     const bench = beginLate(() => problemOf("lost", { reason: "superseded" }));
     await bench.clock.advance(20_000);
     expect(bench.seen.end).toEqual({ kind: "lost", reason: "superseded" });
     expect(bench.states).toEqual(["waiting", "lost"]);
   });
 
-  it("is given up by one whose patience is over, and given back", async () => {
+  it("is abandoned and released if renewals fail until the timeout", async () => {
     const bench = beginLate(() => ({ silent: "reset" }), { waitMs: 25_000 });
     await bench.clock.advance(24_000);
     expect(bench.seen.end).toBeUndefined();
@@ -238,7 +238,7 @@ describe("a grant that came late", () => {
     expect(bench.coordinator.calls.at(-1)).toMatchObject({ verb: "release", token: 42n });
   });
 
-  it("is asked for again until answered, and given back by one who gave up", async () => {
+  it("is renewed repeatedly, and released when the caller aborts", async () => {
     const bench = beginLate(() => ({ silent: "reset" }));
     await bench.clock.advance(30_000);
     expect(bench.coordinator.count("renew")).toBeGreaterThan(3);
@@ -250,7 +250,7 @@ describe("a grant that came late", () => {
   });
 });
 
-describe("whatever is answered, and whenever", () => {
+describe("arbitrary responses and delays", () => {
   type Step = { delay: number; say: "ok" | "lost" | "silent" | "unknown"; term: number };
   const step = fc.record({
     delay: fc.oneof(fc.integer({ min: 0, max: 500 }), fc.integer({ min: 0, max: 20_000 })),
@@ -262,7 +262,7 @@ describe("whatever is answered, and whenever", () => {
     suspended: fc.boolean(),
   });
 
-  it("never held past what was answered, never held again after a loss, never two tokens", async () => {
+  it("never holds past the granted duration, regains a lost lease or changes its token", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(step, { minLength: 1, maxLength: 30 }),
@@ -270,7 +270,7 @@ describe("whatever is answered, and whenever", () => {
         async (steps, times) => {
           const clock = makeFakeClock();
           const coordinator = makeFakeCoordinator(clock);
-          /** The end of the best promise that was answered, by the time its request left. */
+          /** The latest expiry granted, measured from when its request was sent. */
           let promised = 0;
           let next = 0;
           const answer = async <T>(value: T, termMs: (value: T) => number): Promise<Said<T>> => {

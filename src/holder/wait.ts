@@ -1,4 +1,4 @@
-/** The wait for a right: asks with the same attempt until granted, refused, or out of patience. */
+/** The holder's wait for a lease. */
 import type { LossReason } from "../core/loss.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
@@ -10,34 +10,34 @@ import type { Grant, ProblemAnswer } from "./wire.ts";
 export interface HoldOptions {
   /** `namespace/name`. */
   resource: string;
-  /** UUID of the acquisition; left out: a new one. */
+  /** UUID of the acquisition. Default: a new UUID. */
   attempt?: string | undefined;
-  /** What people see as the holder's name. */
+  /** The holder's display name. */
   label?: string | undefined;
-  /** Milliseconds to wait while another holds it; left out: for as long as it takes. */
+  /** Milliseconds to wait while the resource is busy. Default: no limit. */
   waitMs?: number | undefined;
-  /** Milliseconds to wait for the coordinator's first answer; left out: for as long as it takes. */
+  /** Milliseconds to wait for the coordinator's first response. Default: no limit. */
   contactMs?: number | undefined;
-  /** What this attempt was promised in a process before this one: taken up as `uncertain`, and renewed at once. */
+  /** This attempt's grant from an earlier process. It starts as `uncertain` and is renewed immediately. */
   resume?: Resume | undefined;
-  /** Called with each term that was answered, once the state follows from it. */
+  /** Called after each grant or successful renewal, once the state has been updated. */
   onTerm?: ((known: KnownGrant) => void) | undefined;
 }
 
 export interface Resume {
   grant: Grant;
-  /** Milliseconds that are left of it; 0 or less: lost by `deadline`. */
+  /** Milliseconds until the deadline. At 0 or less, the lease is lost with reason `deadline`. */
   safeForMs: number;
 }
 
-/** How the wait ended: with the right, or without. */
+/** The result of waiting for a lease. */
 export type WaitEnd =
   | ({ kind: "granted" } & Grant)
-  /** `waitMs` passed while another held it. */
+  /** The resource was still busy when `waitMs` elapsed. */
   | { kind: "busy"; detail: string; holder?: string }
-  /** The attempt ended before it held anything (any more). */
+  /** The attempt ended before it acquired or resumed the lease. */
   | { kind: "lost"; reason: LossReason }
-  /** Asking again will not help. */
+  /** The request was rejected, and retrying will not help. */
   | { kind: "refused"; code: string; detail: string }
   /** The coordinator did not respond in time or, with `code`, reported that its API server or database is down. */
   | { kind: "unreachable"; detail: string; code?: string }
@@ -48,12 +48,12 @@ export type WaitEnd =
 export const unreachableCause = (code: string | undefined): string =>
   code === undefined ? "the coordinator cannot be reached" : "no lease can be granted";
 
-/** What the coordinator granted last, and when that was asked for. */
+/** The latest grant and when its request was sent. */
 export interface KnownGrant extends Grant {
   sentAt: MonoTime;
 }
 
-/** Whether the whole time passed; false as soon as `signal` is aborted. */
+/** Sleeps for `ms` and returns true, or returns false as soon as `signal` is aborted. */
 export const slept = (clock: Clock, ms: number, signal: AbortSignal): Promise<boolean> =>
   clock.sleep(Math.max(0, ms), signal).then(
     () => !signal.aborted,
@@ -73,8 +73,8 @@ export type NoGrant = Exclude<WaitEnd, { kind: "granted" }>;
 export type AcquireAnswer = ({ kind: "granted" } & KnownGrant) | NoGrant;
 
 /**
- * For how long somebody who is ready to wait `waitMs` for others puts up with this answer, in milliseconds: not at all
- * where asking again will not help, and for a while where the trouble is the coordinator's own and passes by itself.
+ * How long to keep retrying this error, in milliseconds: `waitMs` for contention, at least {@link settleMs} for a
+ * transient coordinator failure, and 0 for a permanent error.
  */
 const patienceOf = ({ code }: ProblemAnswer, waitMs: number): number => {
   switch (code) {
@@ -91,7 +91,7 @@ const patienceOf = ({ code }: ProblemAnswer, waitMs: number): number => {
   }
 };
 
-/** Asks until granted, refused, or out of patience; always with the same attempt. */
+/** Polls with the same attempt until it is granted, rejected or times out. */
 export const untilGranted = async ({
   options,
   clock,
@@ -105,7 +105,7 @@ export const untilGranted = async ({
   const spent = (): number => elapsed(started, clock.mono());
   let reached = false;
   let failures = 0;
-  // The first question does not wait: who holds it is worth knowing at once.
+  // The first request does not wait, so that the current holder can be reported immediately.
   let pollMs = 0;
   for (;;) {
     const askedAt = clock.mono();
@@ -133,7 +133,7 @@ export const untilGranted = async ({
       if (left <= 0) return outOfPatience(problem);
       if (problem.code === "busy") {
         failures = 0;
-        // A coordinator that did not wait as long as it was asked to is not asked at once again.
+        // Back off if the coordinator ended the long poll early.
         const waited = elapsed(askedAt, clock.mono()) >= pollMs / 2;
         pauseMs = waited ? 0 : acquireRetryMs(1, problem.retryAfterMs, random);
       } else {

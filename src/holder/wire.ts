@@ -1,13 +1,13 @@
 /**
- * The coordinator's answers, read by hand: an agent beside every pod has no room for a schema library. Shapes and codes
- * are those of src/api; what is not understood is `undefined`, never an error.
+ * Parses the coordinator's responses without a schema library, to keep the sidecar small. src/api defines the shapes
+ * and codes. Parsers return undefined for invalid input and never throw.
  */
 import type { ProblemCode } from "../api/problem-codes.ts";
 import { type LossReason, parseLossReason } from "../core/loss.ts";
 import { type Guarantee, guarantees } from "../core/resource.ts";
 import { parseToken, type Token } from "../core/token.ts";
 
-/** A right for one term, which counts from the moment its request was sent. */
+/** Lease timings, measured from when the request was sent. */
 export interface Term {
   leaseDurationMs: number;
   renewAfterMs: number;
@@ -15,31 +15,31 @@ export interface Term {
 
 export interface Grant extends Term {
   token: Token;
-  /** `pod:<uid>/<attempt>` or `user:<hash>/<attempt>`: as the Lease names it. */
+  /** The Lease's holderIdentity: `pod:<uid>/<attempt>` or `user:<hash>/<attempt>`. */
   holder: string;
   /** The resource's lease duration. Older coordinators omit it. */
   configuredDurationMs?: number | undefined;
   guarantee: Guarantee;
-  /** Effects outside without a known end when it was granted. */
+  /** Number of unresolved side effects at the time of the grant. */
   openEffects?: number | undefined;
 }
 
-/** Given back, or why there was nothing to give back. */
+/** Whether the lease was released, or why it had already ended. */
 export type ReleaseResult = { released: true } | { released: false; reason: LossReason };
 
 export interface ForceResult {
-  /** False: nobody held it. */
+  /** False if there was no holder. */
   released: boolean;
   holderName: string | undefined;
   token: string | undefined;
 }
 
-/** An error answer. A code that a newer coordinator made up is kept as it came. */
+/** An error response. Unknown codes from a newer coordinator are preserved. */
 export interface ProblemAnswer {
   code: ProblemCode | (string & {});
   detail: string;
   holder?: string | undefined;
-  /** The holder as people know him. */
+  /** The holder's display name. */
   holderName?: string | undefined;
   ahead?: number | undefined;
   reason?: LossReason | undefined;
@@ -61,7 +61,7 @@ const termOf = (body: JsonFields): Term | undefined => {
     : { leaseDurationMs, renewAfterMs };
 };
 
-/** Reads an answer of acquire. A guarantee that is not known is no guarantee: `Advisory`. */
+/** Parses an acquire response. An unknown guarantee is treated as `Advisory`. */
 export const readGrant = (body: unknown): Grant | undefined => {
   if (!isFields(body)) return undefined;
   const term = termOf(body);
@@ -111,7 +111,7 @@ export const readForce = (body: unknown): ForceResult | undefined => {
   };
 };
 
-/** Reads `application/problem+json`; undefined for an error of somebody else. */
+/** Parses `application/problem+json`. Returns undefined if the error is not Fenceline's. */
 export const readProblem = (body: unknown): ProblemAnswer | undefined => {
   if (!isFields(body)) return undefined;
   const code = textOf(body["code"]);

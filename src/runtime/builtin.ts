@@ -1,6 +1,6 @@
 /**
- * Modules of Node itself, for a process that has to stay small. An `import` of one reads all that it exports, also what is
- * made only when somebody asks for it: a fetch client, a WebSocket, a command line editor.
+ * Node built-ins, loaded without `import` to save memory. An `import` evaluates every lazy export, which loads unused
+ * code such as the fetch client, WebSocket and readline.
  */
 export const crypto = process.getBuiltinModule("node:crypto");
 export const fs = process.getBuiltinModule("node:fs");

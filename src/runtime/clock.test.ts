@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { makeFakeClock, settle } from "../../test/support/clock.ts";
 import { machineTime, makeMonotonic, systemClock, systemRandom } from "./clock.ts";
 
-/** A machine whose two sources a test moves. */
+/** Two fake time sources that the test controls. */
 const machine = (boot: number | undefined = 1000) => {
   const at = { running: 500, boot };
   return { at, source: { running: () => at.running, boot: () => at.boot } };
@@ -31,14 +31,14 @@ describe("monotonic time", () => {
     expect(mono()).toBe(60_020);
   });
 
-  it("adds up suspensions that are small one by one", () => {
+  it("accumulates suspensions that are individually below the threshold", () => {
     const { at, source } = machine();
     const mono = makeMonotonic(source);
     for (let round = 1; round <= 10; round++) at.boot = 1000 + round * 50;
     expect(mono()).toBe(500);
   });
 
-  it("takes the coarse steps of the time since boot for what they are", () => {
+  it("does not mistake the coarse resolution of uptime for a suspension", () => {
     const { at, source } = machine();
     const mono = makeMonotonic(source);
     at.running += 1;
@@ -46,14 +46,14 @@ describe("monotonic time", () => {
     expect(mono()).toBe(1);
   });
 
-  it("does without a time since boot", () => {
+  it("works when uptime is unavailable", () => {
     const at = { running: 5 };
     const mono = makeMonotonic({ running: () => at.running, boot: () => undefined });
     at.running = 30;
     expect(mono()).toBe(25);
   });
 
-  it("never goes back, whatever its sources do", () => {
+  it("never decreases for any source values", () => {
     const step = fc.record({
       running: fc.double({ min: 0, max: 1e6, noNaN: true }),
       boot: fc.option(fc.double({ min: 0, max: 1e6, noNaN: true }), { nil: undefined }),
@@ -76,14 +76,14 @@ describe("monotonic time", () => {
   });
 });
 
-describe("the system's clock", () => {
-  it("asks the machine anew each time how long it is up", async () => {
+describe("the system clock", () => {
+  it("rereads the uptime on every call", async () => {
     const first = machineTime.boot() ?? Number.NaN;
     expect(Math.abs(first - uptime() * 1000)).toBeLessThan(60_000);
     await expect.poll(() => machineTime.boot()).toBeGreaterThan(first);
   });
 
-  it("sleeps, and wakes with the reason of an aborted signal", async () => {
+  it("sleeps, and rejects with the reason of an aborted signal", async () => {
     await systemClock.sleep(1);
     const reason = new Error("enough");
     await expect(systemClock.sleep(60_000, AbortSignal.abort(reason))).rejects.toBe(reason);
@@ -93,7 +93,7 @@ describe("the system's clock", () => {
     await expect(sleeping).rejects.toBe(reason);
   });
 
-  it("does not fire a timer that is longer than the platform allows", async () => {
+  it("does not immediately fire a timer that exceeds the platform's maximum", async () => {
     let fired = false;
     const cancel = systemClock.timer(2 ** 40, () => {
       fired = true;
@@ -103,14 +103,14 @@ describe("the system's clock", () => {
     expect(fired).toBe(false);
   });
 
-  it("tells the time to people in microseconds", () => {
+  it("returns wall time in microseconds", () => {
     expect(systemClock.wall() / 1_000_000n).toBeGreaterThan(1_700_000_000n);
     expect(systemRandom.uuid()).toMatch(/^[0-9a-f-]{36}$/);
     expect(systemRandom.float()).toBeLessThan(1);
   });
 });
 
-describe("a test's clock", () => {
+describe("the fake clock", () => {
   it("fires due timers in order of time, then of creation, and lets promises run in between", async () => {
     const clock = makeFakeClock();
     const seen: string[] = [];

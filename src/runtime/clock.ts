@@ -2,33 +2,33 @@ import { uptime } from "node:os";
 import { monoTime, wallTime, type MonoTime, type WallTime } from "../core/time.ts";
 import { crypto, fs } from "./builtin.ts";
 
-/** Time, as the process sees it. The only door to it: a simulation passes its own. */
+/** The process's only source of time, so that simulations can replace it. */
 export interface Clock {
-  /** Now, in milliseconds of the process's own monotonic time. */
+  /** Monotonic time of this process, in milliseconds. */
   mono(): MonoTime;
-  /** Now, for people to read. */
+  /** Wall-clock time, for timestamps. */
   wall(): WallTime;
   /** Resolves after `ms`; rejects with the signal's reason when that is aborted first. */
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
-  /** Calls `fire` once after `ms`. Returns what cancels it. */
+  /** Calls `fire` once after `ms`. Returns a function that cancels the timer. */
   timer(ms: number, fire: () => void): () => void;
 }
 
-/** Randomness, for identity and jitter only: never for order. */
+/** Randomness for identifiers and jitter. Never use it for ordering. */
 export interface Random {
   uuid(): string;
   /** Uniform in [0, 1). */
   float(): number;
 }
 
-/** Milliseconds from two sources of one machine: `running` stands still while it is suspended, `boot` does not. */
+/** Two clocks in milliseconds: `running` stops while the machine is suspended, and `boot` does not. */
 export interface MachineTime {
   running(): number;
-  /** Undefined where the platform does not say. */
+  /** Undefined if the platform does not report uptime. */
   boot(): number | undefined;
 }
 
-/** On Linux `uptime` opens this file for each question, and every step of the protocol asks: here it is kept open. */
+/** Keeps /proc/uptime open, because `os.uptime` reopens it on each call and every protocol step reads the clock. */
 const openUptime = (): (() => number) => {
   try {
     const file = fs.openSync("/proc/uptime", "r");
@@ -40,7 +40,6 @@ const openUptime = (): (() => number) => {
 };
 let secondsUp: (() => number) | undefined;
 
-/** The time of this machine. */
 export const machineTime: MachineTime = {
   running: () => Number(process.hrtime.bigint()) / 1e6,
   boot: () => {
@@ -53,15 +52,15 @@ export const machineTime: MachineTime = {
   },
 };
 
-/** Above the 10 ms steps of the time since boot, and below any suspension that matters to a lease. */
+/** Suspension threshold: above the 10 ms resolution of uptime, and below any suspension that affects a lease. */
 const smallestGapMs = 100;
 
-/** Longer than this a Node timer fires at once. */
+/** Node fires a timer immediately if its delay exceeds this. */
 const longestTimerMs = 2 ** 31 - 1;
 
 /**
- * The larger advance of the two sources, from 0. A suspended machine is a stopped clock to `running` alone: the holder
- * would believe in a right that another has taken meanwhile. Never goes back, whatever the sources do.
+ * A clock that starts at 0, follows the source that has advanced further, and never decreases. `running` alone would
+ * miss a machine suspension, so a holder could keep using a lease that was granted to another.
  */
 export const makeMonotonic = (machine: MachineTime): (() => MonoTime) => {
   const runningStart = machine.running();
@@ -85,7 +84,6 @@ const timer = (ms: number, fire: () => void): (() => void) => {
   return () => clearTimeout(handle);
 };
 
-/** Time of this machine. */
 export const systemClock: Clock = {
   mono: makeMonotonic(machineTime),
   wall: () => wallTime(BigInt(Date.now()) * 1000n),
@@ -93,7 +91,7 @@ export const systemClock: Clock = {
   sleep: (ms, signal) => sleepBy(timer, ms, signal),
 };
 
-/** A sleep made of a timer: what every {@link Clock} needs once. */
+/** Builds `sleep` from a timer, for use by every {@link Clock} implementation. */
 export const sleepBy = (start: Clock["timer"], ms: number, signal?: AbortSignal): Promise<void> =>
   new Promise((resolve, reject) => {
     if (signal?.aborted) {
@@ -111,5 +109,4 @@ export const sleepBy = (start: Clock["timer"], ms: number, signal?: AbortSignal)
     signal?.addEventListener("abort", abort, { once: true });
   });
 
-/** Randomness of this machine. */
 export const systemRandom: Random = { uuid: crypto.randomUUID, float: Math.random };

@@ -1,7 +1,7 @@
 import type { Clock, Random } from "./clock.ts";
 import type { Logger } from "./logger.ts";
 
-/** What most parts need of the process that they run in. */
+/** Process-level dependencies shared by most components. */
 export interface RuntimeDeps {
   clock: Clock;
   random: Random;

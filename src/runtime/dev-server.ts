@@ -1,31 +1,31 @@
-/** How a `fenceline dev` that runs on this machine is found: by a file in a folder of its user. */
+/** Discovers a local `fenceline dev` through a file in the user's directory. */
 import path from "node:path";
 import type { Environment } from "../api/environment.ts";
 import { fs } from "./builtin.ts";
 
-/** What it takes to reach it. */
+/** Connection details of a running `fenceline dev`. */
 export interface DevServer {
   pid: number;
   /** The coordinator: `https://127.0.0.1:port`. */
   server: string;
   caFile: string;
   tokenFile: string;
-  /** For the API server that it brings along. */
+  /** The kubeconfig of its embedded API server. */
   kubeconfig: string;
-  /** Where the URL of its database stands, if it brought one along. */
+  /** File containing the URL of its embedded database, if it started one. */
   databaseUrlFile?: string;
   /** Every database that it may modify, as `host:port/database`. */
   databases?: string[];
 }
 
-/** `FENCELINE_DEV`, else `.fenceline/dev` in the home directory; undefined where there is neither. */
+/** `FENCELINE_DEV`, or `.fenceline/dev` in the home directory. Undefined if neither is available. */
 export const devFolder = (env: Environment): string | undefined => {
   if (env["FENCELINE_DEV"]) return path.resolve(env["FENCELINE_DEV"]);
   const home = env["HOME"] ?? env["USERPROFILE"];
   return home ? path.join(home, ".fenceline/dev") : undefined;
 };
 
-/** The file whose presence means: it runs. */
+/** The discovery file that `fenceline dev` writes while it is running. */
 export const devFile = (folder: string): string => path.join(folder, "dev.json");
 
 export const isAlive = (pid: number): boolean => {
@@ -37,7 +37,7 @@ export const isAlive = (pid: number): boolean => {
   }
 };
 
-/** The one that runs; undefined where none does, also where one was killed and left its file behind. */
+/** Returns the running `fenceline dev`, if any. Ignores a file left by a killed process. */
 export const findDev = (env: Environment = process.env): DevServer | undefined => {
   const folder = devFolder(env);
   if (folder === undefined) return undefined;

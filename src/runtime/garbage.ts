@@ -1,6 +1,6 @@
 /**
- * Frees all that is garbage at once. Node reads from the network into buffers that only a whole collection frees, and in a
- * process that allocates as little as an agent V8 puts that off for weeks.
+ * Returns a function that forces a full garbage collection. Only a full collection frees Node's network buffers, and V8
+ * can postpone it for weeks in a process that allocates as little as the agent.
  */
 export const makeCollector = (): (() => void) => {
   process.getBuiltinModule("node:v8").setFlagsFromString("--expose-gc");

@@ -1,11 +1,11 @@
 import { messageOf } from "../core/message.ts";
-/** One thing that must be right. `fault` says in a few words what is wrong, or nothing. */
+/** A health check. `fault` returns a short description of the problem, or undefined if healthy. */
 export interface Check {
   name: string;
   fault(): string | undefined;
 }
 
-/** Asks every check; the text has one line for each, those that fail first. */
+/** Runs all checks. The text has one line per check, with failures first. */
 export const runChecks = (checks: readonly Check[]): { ok: boolean; text: string } => {
   const results = checks.map((check) => ({ name: check.name, fault: faultOf(check) }));
   const bad = results.filter(({ fault }) => fault !== undefined);
@@ -18,7 +18,7 @@ export const runChecks = (checks: readonly Check[]): { ok: boolean; text: string
   return { ok: bad.length === 0, text: `${lines.join("\n")}\n` };
 };
 
-/** A check that fails to answer is no good news. */
+/** A check that throws counts as failed. */
 const faultOf = (check: Check): string | undefined => {
   try {
     return check.fault();

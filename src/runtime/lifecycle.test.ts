@@ -19,8 +19,8 @@ const world = () => {
   return { signals, exits, lines, seen, clock, lifecycle };
 };
 
-describe("the end of the process", () => {
-  it("runs the steps in their order, one after the other, and exits with 0", async () => {
+describe("shutdown", () => {
+  it("runs the steps sequentially and exits with 0", async () => {
     const { signals, exits, seen, clock, lifecycle } = world();
     lifecycle.onStop("unready", 100, () => void seen.push(`unready ${lifecycle.stopping.aborted}`));
     lifecycle.onStop("release", 1000, async (signal) => {
@@ -38,7 +38,7 @@ describe("the end of the process", () => {
     expect(clock.pending()).toBe(0);
   });
 
-  it("goes on after a step that exceeds its bound, and aborts it", async () => {
+  it("aborts a step that times out and continues", async () => {
     const { signals, exits, seen, clock, lines, lifecycle } = world();
     lifecycle.onStop("stuck", 200, async (signal) => {
       signal.addEventListener("abort", () => seen.push("aborted"));
@@ -54,7 +54,7 @@ describe("the end of the process", () => {
     expect(lines.join("")).toContain("shutdown step exceeded its bound");
   });
 
-  it("goes on after a step that fails", async () => {
+  it("continues after a step fails", async () => {
     const { lifecycle, exits, seen, lines } = world();
     lifecycle.onStop("broken", 100, () => Promise.reject(new Error("no")));
     lifecycle.onStop("next", 100, () => void seen.push("next"));
@@ -74,7 +74,7 @@ describe("the end of the process", () => {
     expect(exits).toEqual([130]);
   });
 
-  it("comes at once, and is logged, on an error that nobody caught", () => {
+  it("logs an uncaught error and exits immediately", () => {
     for (const event of ["uncaughtException", "unhandledRejection"]) {
       const { signals, exits, lines } = world();
       signals.emit(event, new Error("nobody caught this"));

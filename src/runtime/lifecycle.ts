@@ -1,18 +1,18 @@
 /**
- * From a signal to the exit: steps in the order in which they were registered, each within its own bound. Who was asked to
- * stop and did ends with 0: a container that ended otherwise is shown as `Error`.
+ * Graceful shutdown. Steps run in registration order, each with its own timeout. A requested shutdown exits with 0,
+ * because Kubernetes shows any other exit code as `Error`.
  *
- * | state | signal | step fails or exceeds its bound | all steps done |
+ * | State | Signal | Step fails or times out | All steps done |
  * | --- | --- | --- | --- |
- * | running | stopping: first step | – | – |
- * | stopping | forced: exit at once, 128 + signal | logged, its signal aborted, next step | exit |
+ * | running | start stopping | – | – |
+ * | stopping | exit immediately with 128 + signal | log, abort the step on timeout, run the next | exit |
  */
 import { constants } from "node:os";
 import type { Clock } from "./clock.ts";
 import type { Logger } from "./logger.ts";
 import { errorOf } from "../core/message.ts";
 
-/** What a lifecycle needs of `process`. */
+/** The subset of `process` that the lifecycle uses. */
 export interface ProcessLike {
   on(event: "SIGTERM" | "SIGINT", listener: () => void): unknown;
   on(event: "uncaughtException" | "unhandledRejection", listener: (error: unknown) => void): unknown;
@@ -20,15 +20,14 @@ export interface ProcessLike {
 }
 
 export interface Lifecycle {
-  /** Aborted when the process is to end: nothing new is begun from then on. */
+  /** Aborted when shutdown begins. Start no new work after that. */
   readonly stopping: AbortSignal;
   /**
-   * Registers the next step of an orderly end: first what makes the process unready, then what stops the intake, then
-   * what finishes or aborts, releases leases, closes servers, ends pools. `step` gets a signal that is aborted after
-   * `boundMs`; the next step then starts at once.
+   * Appends a shutdown step. Register steps in this order: fail readiness, stop accepting work, finish or abort work,
+   * release leases, close servers, close pools. After `boundMs`, the step's signal is aborted and the next step starts.
    */
   onStop(name: string, boundMs: number, step: (signal: AbortSignal) => Promise<void> | void): void;
-  /** Begins the end and exits with `code`. Resolves when every step is over. Only the first call counts. */
+  /** Runs the shutdown steps and exits with `code`. Later calls return the same promise. */
   stop(code: number): Promise<void>;
 }
 
@@ -44,11 +43,11 @@ interface LifecycleDeps {
   clock: Clock;
   log: Logger;
   process: ProcessLike;
-  /** Asked when a signal comes: with what an orderly end exits. Default 0. */
+  /** Called on a signal to choose the exit code of the graceful shutdown. Default: 0. */
   exitCode?: () => number;
 }
 
-/** Listens to SIGTERM and SIGINT, and ends the process on an error that nobody caught. */
+/** Handles SIGTERM and SIGINT, and exits on an uncaught error. */
 export const makeLifecycle = ({ clock, log, process, exitCode }: LifecycleDeps): Lifecycle => {
   const steps: StopStep[] = [];
   const stopping = new AbortController();
@@ -93,7 +92,7 @@ export const makeLifecycle = ({ clock, log, process, exitCode }: LifecycleDeps):
   process.on("SIGTERM", onSignal("SIGTERM"));
   process.on("SIGINT", onSignal("SIGINT"));
 
-  // What nobody caught leaves the process in a state that nobody knows: others take over sooner if it is gone.
+  // The state is unknown after an uncaught error. Exiting immediately lets another process take over sooner.
   const fatal = (error: unknown): void => {
     log.error({ error: errorOf(error) }, "uncaught error: ending");
     process.exit(1);

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { ProblemError } from "./http/server.ts";
 import { makeLimitEach } from "./limit-each.ts";
 
-test("a line takes 1,024 and refuses who comes then, so that those who hung up fill no memory; it serves again after", async () => {
+test("queues 1,024 calls per key, rejects further ones and recovers when the queue drains", async () => {
   const limited = makeLimitEach(1);
   const first = Promise.withResolvers<string>();
   const running = limited("a", () => first.promise);

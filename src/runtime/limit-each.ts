@@ -2,12 +2,12 @@ import { problem } from "../api/problem.ts";
 import { ProblemError } from "./http/server.ts";
 import { makeLimiters } from "./limiter.ts";
 
-/** Lets everybody, by `key`, have a few runs at a time; what comes more waits for its turn. */
+/** Limits concurrent calls per `key` and queues the rest. */
 export type LimitEach = <T>(key: string, run: () => Promise<T>) => Promise<T>;
 
 /**
- * Who may wait in one line: as many as one address may have connections. Where there are more, most of them have hung up,
- * and each would keep its request in memory until its turn. Refused are those that come then.
+ * Maximum queued calls per key; further calls are rejected. In a longer queue most callers would already have
+ * disconnected, yet each request would stay in memory until its turn.
  */
 const waitingMost = 1024;
 

@@ -1,8 +1,8 @@
-/** At most so many at a time; the others wait in order. */
+/** A FIFO semaphore. */
 export interface Limiter {
-  /** Resolves with what gives the place back. Rejects with the signal's reason when that is aborted first. */
+  /** Waits for a slot and returns a function that releases it. Rejects with the signal's reason if it is aborted first. */
   take(signal?: AbortSignal): Promise<() => void>;
-  /** How many have a place or wait for one. */
+  /** Number of callers that hold or wait for a slot. */
   size(): number;
 }
 
@@ -41,7 +41,7 @@ export const makeLimiter = (most: number): Limiter => {
   };
 };
 
-/** A {@link Limiter} for each key, kept for as long as somebody has a place there or waits for one. */
+/** One {@link Limiter} per key, removed when it becomes idle. */
 export const makeLimiters = (most: number) => {
   const limiters = new Map<string, Limiter>();
   return {

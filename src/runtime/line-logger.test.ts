@@ -3,8 +3,8 @@ import { makeFakeClock } from "../../test/support/clock.ts";
 import { makeLineLogger } from "./line-logger.ts";
 import { makeLogger } from "./logger.ts";
 
-describe("log lines without a library", () => {
-  it("are those of the logger, secrets kept out alike", () => {
+describe("the line logger", () => {
+  it("matches the format and redaction of the pino logger", () => {
     const own: string[] = [];
     const library: string[] = [];
     const fields = {
@@ -27,7 +27,7 @@ describe("log lines without a library", () => {
     expect(own.join()).not.toMatch(/abcdefghij/);
   });
 
-  it("are written from their level on", () => {
+  it("omits lines below the configured level", () => {
     const lines: string[] = [];
     const log = makeLineLogger({
       level: "warn",

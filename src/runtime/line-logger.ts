@@ -10,11 +10,11 @@ const toStderr = (line: string): void => {
   try {
     fs.writeSync(2, line);
   } catch {
-    // Whoever reads the log has gone or is full: no reason to end.
+    // A closed or full stderr must not crash the process.
   }
 };
 
-/** The lines of logger.ts without its library: for a process that has no room for one. */
+/** Writes the same format as logger.ts without pino, to keep the agent small. */
 export const makeLineLogger = (options: {
   level: LogLevel;
   clock: Pick<Clock, "wall">;

@@ -27,7 +27,7 @@ describe("log lines", () => {
     expect(last()["time"]).toMatch(/^\d{4}-\d\d-\d\dT.*Z$/);
   });
 
-  it("are written from their level on", () => {
+  it("are omitted below the configured level", () => {
     const { log, lines } = capture("warn");
     log.debug({}, "a");
     log.info({}, "b");
@@ -46,7 +46,7 @@ describe("log lines", () => {
     expect(last()["error"]).toMatchObject({ name: "Error", message: "no", code: "ENO", cause: "Error: why" });
   });
 
-  it("are one line each, whatever a text holds", () => {
+  it("escape control characters and truncate long values", () => {
     const { log, lines } = capture();
     log.info({ label: "a\nb\u001b[31m", long: "x".repeat(10_000) }, "said");
     expect(lines).toHaveLength(1);
@@ -58,7 +58,7 @@ describe("log lines", () => {
 const canary = "canary-4711-do-not-print";
 const jwt = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJjYW5hcnkifQ.c2lnbmF0dXJl";
 
-describe("no secret is printed", () => {
+describe("secret redaction", () => {
   const fields: LogFields[] = [
     ...[
       "authorization",
@@ -94,7 +94,7 @@ describe("no secret is printed", () => {
     { note: `the answer held ${jwt}` },
   ];
 
-  it.each(fields)("%j", (given) => {
+  it.each(fields)("redacts %j", (given) => {
     const { log, lines } = capture();
     log.info(given, "request");
     log.error(given, "request failed");
@@ -103,20 +103,20 @@ describe("no secret is printed", () => {
     expect(lines.join("")).not.toContain("c2lnbmF0dXJl");
   });
 
-  it("not even in a message", () => {
+  it("redacts secrets in the message", () => {
     const { log, lines } = capture();
     log.warn({}, `Bearer ${canary}`);
     expect(lines.join("")).not.toContain(canary);
   });
 
-  it("nor in an object that got past the types", () => {
+  it("redacts an object that bypassed the type check", () => {
     const { log, lines } = capture();
     const fields = JSON.parse(`{"request":{"headers":{"x":"${canary}"}}}`);
     log.info(fields, "request");
     expect(lines.join("")).not.toContain(canary);
   });
 
-  it("while fencing tokens and plain words stay readable", () => {
+  it("preserves fencing tokens and ordinary text", () => {
     const { log, last } = capture();
     log.info({ token: "42", text: "offered token: 41, accepted token: 42" }, "stale");
     expect(last()).toMatchObject({ token: "42", text: "offered token: 41, accepted token: 42" });

@@ -1,7 +1,7 @@
 import { destination, pino } from "pino";
 import { clean, cleanText, type LogFields } from "./redact.ts";
 
-/** Messages are constant; what varies goes into fields. */
+/** Messages are constant. Put variable data in fields. */
 export interface Logger {
   debug(fields: LogFields, message: string): void;
   info(fields: LogFields, message: string): void;
@@ -16,11 +16,11 @@ export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() 
 
 export interface LoggerOptions {
   level: LogLevel;
-  /** Where lines go; left out: stderr, written at once, so that nothing is lost with the process. */
+  /** Default: stderr, written synchronously so that no line is lost on exit. */
   sink?: { write(line: string): void };
 }
 
-/** One JSON line per call, times in UTC. Secrets are kept out here, once for everybody. */
+/** Writes one JSON line per call, with a UTC timestamp. Redacts secrets, so callers do not have to. */
 export const makeLogger = ({ level, sink }: LoggerOptions): Logger => {
   const out = pino(
     {

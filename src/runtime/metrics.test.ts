@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { makeMetrics, outcomes } from "./metrics.ts";
 
-/** Names of the contract that controller and coordinator serve. */
+/** The published metric names of the controller and coordinator. */
 const names = [
   "acquire_duration_seconds",
   "acquire_total",
@@ -53,7 +53,7 @@ describe("metrics", () => {
     expect(namesOf(await registry.metrics()).toSorted()).toEqual(names);
   });
 
-  it("tell each resource's tokens only where that was asked for", async () => {
+  it("report per-resource tokens only when enabled", async () => {
     expect(makeMetrics({ perResource: false }).resourceToken).toBeUndefined();
     const { registry, resourceToken } = makeMetrics({ perResource: true });
     resourceToken?.set({ resource: "shop/orders", kind: "granted" }, 42);
@@ -62,7 +62,7 @@ describe("metrics", () => {
     );
   });
 
-  it("are zero from the start where the values of a label are known", async () => {
+  it("start at zero for known label values", async () => {
     const { registry } = makeMetrics({ perResource: false });
     const text = await registry.metrics();
     for (const verb of ["acquire", "renew", "release"] as const)
@@ -74,7 +74,7 @@ describe("metrics", () => {
     expect(text).toContain("fenceline_lease_expired_total 0");
   });
 
-  it("have no label without a bound", () => {
+  it("use only labels with bounded cardinality", () => {
     const { registry } = makeMetrics({ perResource: false });
     const labels = registry
       .getMetricsAsArray()
@@ -96,7 +96,7 @@ describe("metrics", () => {
     );
   });
 
-  it("count resources as they are when somebody reads", async () => {
+  it("count resources at scrape time", async () => {
     const condition = (type: string, status: "True" | "False", reason: string) => ({
       type,
       status,
@@ -120,7 +120,7 @@ describe("metrics", () => {
     expect(await registry.metrics()).not.toContain("BoundaryClosed");
   });
 
-  it("live in a registry of their own each", () => {
+  it("use a separate registry for each instance", () => {
     makeMetrics({ perResource: true });
     expect(() => makeMetrics({ perResource: true })).not.toThrow();
   });

@@ -4,7 +4,7 @@ import { conditionTypes } from "../api/names.ts";
 import type { ProblemCode } from "../api/problem.ts";
 import { lossReasons } from "../core/loss.ts";
 
-/** What can come of a request besides success: the codes of its answers. */
+/** Error codes that any request can return. */
 const refusals = [
   "outcome_unknown",
   "store_unavailable",
@@ -17,7 +17,7 @@ const refusals = [
   "payload_too_large",
 ] as const satisfies readonly ProblemCode[];
 
-/** Label values, zero from the start, so that the first one is seen as a rise. */
+/** Label values initialized to zero, so that their first occurrence shows as an increase. */
 export const outcomes = {
   acquire: [
     "granted",
@@ -29,14 +29,14 @@ export const outcomes = {
     ...refusals,
   ] as const,
   renew: ["renewed", "lost", ...refusals] as const,
-  /** `unchanged`: late or repeated, nothing was there to release. */
+  /** `unchanged` is a late or repeated release that had no effect. */
   release: ["released", "unchanged", ...refusals] as const,
 };
 
-/** Why a resource went from one attempt to the next: how the earlier one ended. */
+/** How the previous attempt ended in an ownership transfer. */
 const transferReasons = ["released", "superseded", "forced", "deleted"] as const;
 
-/** Boundaries that can refuse a stale write. */
+/** Boundaries that can reject a stale write. */
 const boundaries = ["PostgreSQL", "Gateway"] as const;
 
 const fast = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
@@ -92,19 +92,19 @@ const makeQueueMetrics = (registers: Registry[]) => {
 export interface MetricsOptions {
   /** Also reports the tokens of each resource: one series per resource and kind. */
   perResource: boolean;
-  /** FencedResources as this replica sees them, counted whenever the metrics are read. */
+  /** This replica's cached FencedResources, counted on each scrape. */
   resources?: () => readonly Pick<FencedResource, "status">[];
-  /** How many of them somebody waits for though they are free, counted at the same time. */
+  /** Number of free resources that have waiters, read on each scrape. */
   unserved?: () => number;
 }
 
-/** Conditions of a resource that do not hold. */
+/** The resource's conditions with status False. */
 const unmetOf = ({ status }: Pick<FencedResource, "status">) =>
   (status?.conditions ?? [])
     .filter(({ type, status }) => status === "False" && conditionTypes.some((own) => own === type))
     .map(({ type, reason }) => ({ type, reason }));
 
-/** The metrics of controller and coordinator, in a registry of their own. Names are a public surface. */
+/** Controller and coordinator metrics, in a new registry. The names are part of the public API. */
 export const makeMetrics = ({ perResource, resources = () => [], unserved = () => 0 }: MetricsOptions) => {
   const registry = new Registry();
   const to = [registry];
@@ -231,7 +231,7 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
       help: "Side effects with an unknown outcome, across all resources.",
       registers: to,
     }),
-    /** Set by the leader alone. */
+    /** Set only by the leader. */
     tasks: new Gauge({
       name: prefixed("tasks"),
       help: "FencedTasks, by state.",
@@ -292,7 +292,7 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
 
 export type Metrics = ReturnType<typeof makeMetrics>;
 
-/** The metrics of the gateway, in a registry of their own. */
+/** Gateway metrics, in a new registry. */
 export const makeGatewayMetrics = () => {
   const registry = new Registry();
   const to = [registry];

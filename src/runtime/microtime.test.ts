@@ -7,7 +7,7 @@ const first = -62_167_219_200_000_000n; // 0000-01-01
 const last = 253_402_300_799_999_999n; // 9999-12-31T23:59:59.999999Z
 
 describe("MicroTime", () => {
-  it("has six digits, always", () => {
+  it("always has six fractional digits", () => {
     expect(formatMicroTime(wallTime(0n))).toBe("1970-01-01T00:00:00.000000Z");
     expect(formatMicroTime(wallTime(1n))).toBe("1970-01-01T00:00:00.000001Z");
     expect(formatMicroTime(wallTime(-1n))).toBe("1969-12-31T23:59:59.999999Z");
@@ -15,7 +15,7 @@ describe("MicroTime", () => {
     expect(formatMicroTime(wallTime(last))).toBe("9999-12-31T23:59:59.999999Z");
   });
 
-  it("comes back as it went, over its whole range", () => {
+  it("round-trips over its whole range", () => {
     fc.assert(
       fc.property(fc.bigInt({ min: first, max: last }), (time) => {
         expect(parseMicroTime(formatMicroTime(wallTime(time)))).toBe(time);
@@ -23,7 +23,7 @@ describe("MicroTime", () => {
     );
   });
 
-  it("keeps order between text and number", () => {
+  it("sorts the same as text and as a number", () => {
     const range = fc.bigInt({ min: first, max: last });
     fc.assert(
       fc.property(range, range, (a, b) => {
@@ -32,7 +32,7 @@ describe("MicroTime", () => {
     );
   });
 
-  it("reads an offset as the same moment", () => {
+  it("converts an offset to UTC", () => {
     expect(parseMicroTime("2026-05-01T12:00:00.000001+02:00")).toBe(
       parseMicroTime("2026-05-01T10:00:00.000001Z"),
     );
@@ -54,11 +54,11 @@ describe("MicroTime", () => {
     "2026-05-01T12:00:60.123456Z",
     "2026-05-01T12:00:00.123456+24:00",
     " 2026-05-01T12:00:00.123456Z",
-  ])("refuses %j", (text) => {
+  ])("rejects %j", (text) => {
     expect(parseMicroTime(text)).toBeUndefined();
   });
 
-  it("refuses to write what has no place in it", () => {
+  it("throws when formatting a time out of range", () => {
     expect(() => formatMicroTime(wallTime(last + 1n))).toThrow(RangeError);
     expect(() => formatMicroTime(wallTime(first - 1n))).toThrow(RangeError);
   });

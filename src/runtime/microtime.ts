@@ -1,19 +1,19 @@
 import { type WallTime, wallTime } from "../core/time.ts";
 
 /**
- * Kubernetes' MicroTime: RFC 3339 with exactly six fractional digits. The API server answers 400 to three, none, seven
- * or nine, which a plain `Date` would send.
+ * Kubernetes MicroTime: RFC 3339 with exactly six fractional digits. The API server returns 400 for any other
+ * precision, including the three digits that `Date` produces.
  */
 const form = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2})\.(\d{6})(?:Z|([+-])(\d{2}):(\d{2}))$/;
 
 const microsecondsPerMs = 1000n;
 const microsecondsPerMinute = 60_000_000n;
 
-/** Reads a MicroTime. Undefined for every other text, also for a day or an hour that does not exist. */
+/** Parses a MicroTime. Returns undefined for other text, including dates and times that do not exist. */
 export const parseMicroTime = (text: string): WallTime | undefined => {
   const [, second = "", fraction = "", sign, hours, minutes] = form.exec(text) ?? [];
   const date = new Date(`${second}Z`);
-  // Date carries 31 April over into May: what does not come back was never there.
+  // Date rolls 31 April over into May, so a round trip is needed to detect invalid dates.
   if (Number.isNaN(date.getTime()) || date.toISOString().slice(0, 19) !== second) return undefined;
   const [offsetHours, offsetMinutes] = [Number(hours ?? 0), Number(minutes ?? 0)];
   if (offsetHours > 23 || offsetMinutes > 59) return undefined;
@@ -22,14 +22,15 @@ export const parseMicroTime = (text: string): WallTime | undefined => {
   return wallTime(sign === "-" ? local + offset : local - offset);
 };
 
-/** Reads any time of RFC 3339, to the millisecond; the caller knows that it is one. */
+/** Parses an RFC 3339 time with millisecond precision. The input must be valid. */
 export const parseTime = (text: string): WallTime => wallTime(BigInt(Date.parse(text)) * microsecondsPerMs);
 
 const digits = (value: number, many: number): string => value.toString().padStart(many, "0");
 
 /**
- * The text that the API server takes, in UTC. Throws a RangeError outside the years 0 … 9999. Written by hand:
- * `toISOString` looks up the names of the local time zone, which is 1 MB in a process that has no other use for them.
+ * Formats a MicroTime in UTC. It avoids `toISOString`, which loads 1 MB of otherwise unused time zone names.
+ *
+ * @throws RangeError outside the years 0 to 9999.
  */
 export const formatMicroTime = (time: WallTime): string => {
   const second = 1_000_000n;

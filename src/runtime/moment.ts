@@ -1,19 +1,19 @@
-/** Moments that outlive the process: what is kept in a file can be judged after a restart on the same boot of a machine. */
+/** Deadlines that can be saved to a file and checked after a process restart, provided the machine has not rebooted. */
 import { fs } from "./builtin.ts";
 import { type MachineTime, machineTime } from "./clock.ts";
 
-/** A moment of one boot, on both sources of {@link MachineTime}. Milliseconds. */
+/** A point in time within one boot, on both clocks of {@link MachineTime}, in milliseconds. */
 export interface Moment {
   boot: string;
   running: number;
-  /** Time since boot that counts suspension, as in /proc/uptime; null where the platform does not say. */
+  /** Time since boot including suspensions, as in /proc/uptime. Null if the platform does not report it. */
   uptime: number | null;
 }
 
 export interface Moments {
-  /** The moment in `ms`. */
+  /** The point in time `ms` from now. */
   in(ms: number): Moment;
-  /** Milliseconds until `moment`, by the source that says less. −Infinity where it cannot be known: another boot. */
+  /** Milliseconds until `moment` on the clock with less time remaining, or −Infinity for another or unknown boot. */
   until(moment: Moment): number;
 }
 
@@ -45,7 +45,7 @@ export const readMoment = (value: unknown): Moment | undefined => {
     : undefined;
 };
 
-/** Linux makes a new id at each boot. Undefined elsewhere: there nothing outlives the process. */
+/** Linux generates an ID for each boot. Other platforms have none, so saved deadlines count as expired there. */
 const bootId = (): string | undefined => {
   try {
     return fs.readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim() || undefined;
@@ -54,5 +54,4 @@ const bootId = (): string | undefined => {
   }
 };
 
-/** Moments of this machine. */
 export const systemMoments = (): Moments => makeMoments(machineTime, bootId());

@@ -1,6 +1,6 @@
-/** What may be logged. Secrets are kept out here, once for everybody. */
+/** Redacts secrets for all loggers. */
 
-/** What a field of a log line may hold. No objects: a payload or a header map cannot slip in. */
+/** Allowed log field values. Plain objects are excluded, so that payloads and headers cannot be logged by accident. */
 export type LogValue = string | number | bigint | boolean | null | undefined | Error | readonly string[];
 
 /**
@@ -11,23 +11,23 @@ export type LogFields = Readonly<Record<string, LogValue>>;
 
 const hidden = "[redacted]";
 
-/** Names of fields that never hold anything a log needs. Tokens are judged by value: fencing tokens are digits. */
+/** Field names that are always redacted. Fields named "token" are checked by value, because fencing tokens are digits. */
 const secretName =
   /authorization|bearer|cookie|credential|passw|secret|api-?key|private|^jwt$|connectionstring/i;
 
 /**
- * What gives a secret away inside a text: bearer headers, signed tokens, passwords in addresses and settings, keys. Lengths
- * are bounded, so that no text takes time that grows with its square.
+ * Patterns for secrets in text: authorization headers, JWTs, passwords in URLs and settings, and keys. Repetitions are
+ * bounded to avoid quadratic matching time.
  */
 const secretText: readonly [RegExp, string][] = [
   [/-----BEGIN [^-]*PRIVATE KEY-----[\s\S]*?(-----END [^-]*-----|$)/g, hidden],
   [/\b(bearer|basic)\s+[\w.~+/=-]{8,}/gi, `$1 ${hidden}`],
-  // Keys that say by their beginning what they are: of Stripe, GitHub, GitLab, Slack, AWS.
+  // API keys with a known prefix: Stripe, GitHub, GitLab, Slack and AWS.
   [/\b([rs]k_(live|test)_|gh[oprsu]_|github_pat_|glpat-|xox[a-z]-|AKIA)[\w-]{10,}/g, hidden],
   [/\beyJ[\w-]{5,2048}\.[\w-]+(\.[\w-]*)?/g, hidden],
   [/(\b[a-z][a-z0-9+.-]{0,30}:\/\/[^\s:/@]{0,256}):[^\s@]{0,1024}@/gi, `$1:${hidden}@`],
   [/(\bhttps?:\/\/)[^\s/@:]{1,1024}@/gi, `$1${hidden}@`],
-  // In quotes to their end, else to the end of the word.
+  // Match a quoted value up to its closing quote, and an unquoted one up to the next delimiter.
   [
     /((?:passw(?:or)?d|secret|token|api[_-]?key|signature)\\?["']?\s*[=:]\s*\\?["']?)(?!\d{1,19}\b)(?:(?<=["'])[^"'\\]+|[^\s"'\\&,;]+)/gi,
     `$1${hidden}`,
@@ -39,7 +39,7 @@ const longestText = 2048;
 const withoutSecrets = (text: string): string =>
   secretText.reduce((now, [pattern, instead]) => now.replace(pattern, instead), text);
 
-/** A text without what looks like a secret, and not endless. */
+/** Redacts secrets and truncates long text. */
 export const cleanText = (text: string): string => {
   const whole = withoutSecrets(text);
   return whole.length > longestText ? `${whole.slice(0, longestText)}…` : whole;
@@ -57,7 +57,7 @@ const cleanError = (error: Error): Record<string, string> => ({
 
 const isFencingToken = (value: unknown): boolean => /^\d{1,19}$/.test(String(value));
 
-/** Whether a value of this name is kept to ourselves. */
+/** Whether the whole field must be redacted. */
 const isSecret = (name: string, value: unknown): boolean =>
   secretName.test(name) || (/token/i.test(name) && !isFencingToken(value));
 
@@ -69,11 +69,11 @@ const cleanValue = (name: string, value: LogValue): unknown => {
   if (typeof value === "string") return cleanText(value);
   if (typeof value === "number" || typeof value === "boolean") return value;
   if (value instanceof Error) return cleanError(value);
-  // The types allow no objects; one that came in anyway is not printed.
+  // Redact an object that bypassed the type check.
   return Array.isArray(value) ? value.map((item) => cleanText(String(item))) : hidden;
 };
 
-/** Whatever others wrote, as it may be shown to strangers: every text by its own look and by the name that it has. */
+/** Recursively redacts strings by content and field name, so that external data is safe to share. */
 export const cleanDeep = (value: unknown, name = ""): unknown => {
   if (Array.isArray(value)) return value.map((item) => cleanDeep(item, name));
   if (typeof value === "object" && value !== null)
@@ -82,7 +82,7 @@ export const cleanDeep = (value: unknown, name = ""): unknown => {
   return isSecret(name, value) ? hidden : withoutSecrets(value);
 };
 
-/** The fields of a log line as they may be written. */
+/** Redacts the fields of a log line. */
 export const clean = (fields: LogFields): Record<string, unknown> => {
   const result: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields)) result[name] = cleanValue(name, value);

@@ -22,7 +22,7 @@ afterEach(async () => {
   await rm(folder, { recursive: true });
 });
 
-/** An HTTPS server under an authority of its own, whose certificate stands in `ca.crt`. */
+/** Starts an HTTPS server with a new CA, and writes the CA certificate to `ca.crt`. */
 const serve = async (listener: RequestListener) => {
   const authority = makeCertificate({ commonName: "authority" });
   const { cert, key } = makeCertificate({ commonName: "server", names: ["127.0.0.1"], issuer: authority });
@@ -64,7 +64,7 @@ const failure = async (sending: Promise<unknown>): Promise<NoAnswer> => {
 };
 
 describe("the JSON client", () => {
-  it("sends JSON and gives back status, headers and body, on one kept connection", async () => {
+  it("sends JSON and returns status, headers and body over one keep-alive connection", async () => {
     const { port, sockets } = await serve((request, response) => {
       let text = "";
       request.on("data", (chunk: Buffer) => (text += chunk.toString()));
@@ -85,19 +85,19 @@ describe("the JSON client", () => {
     expect(sockets.size).toBe(1);
   });
 
-  it("makes a new connection where those that lie idle are doubted", async () => {
+  it("replaces idle connections on request", async () => {
     const { port, sockets } = await serve((_request, response) => response.writeHead(204).end());
     const client = clientOf(port);
     for (const anew of [false, false, true, false]) await client.send({ ...get, anew });
     expect(sockets.size).toBe(2);
   });
 
-  it("has no body where the answer has none", async () => {
+  it("returns an undefined body for an empty response", async () => {
     const { port } = await serve((_request, response) => response.writeHead(204).end());
     expect(await clientOf(port).send(get)).toMatchObject({ status: 204, body: undefined });
   });
 
-  it("reads a rotated token and a new CA again", async () => {
+  it("reloads a rotated bearer token and CA", async () => {
     const seen: (string | undefined)[] = [];
     const listener: RequestListener = (request, response) => {
       seen.push(request.headers.authorization);
@@ -112,12 +112,12 @@ describe("the JSON client", () => {
     await client.send(get);
     expect(seen).toEqual(["Bearer one", "Bearer another"]);
 
-    // The files of the second server replace the first one's: a client of the first trusts it no more.
+    // The second server overwrites the CA file, so the client no longer trusts the first.
     await serve(listener);
     await failure(client.send(get));
   });
 
-  it("sends at once, however many wait for their answers", async () => {
+  it("does not queue a request behind pending long polls", async () => {
     const waiting: (() => void)[] = [];
     const { port } = await serve((request, response) => {
       if (request.url === "/x") response.end();
@@ -131,31 +131,31 @@ describe("the JSON client", () => {
     await Promise.all(polls);
   });
 
-  it("fails where there is no connection, no trust, or no time", async () => {
+  it("fails on a refused connection, an untrusted certificate or an aborted signal", async () => {
     const { port, sockets } = await serve(() => {});
     const unreached = clientOf(1);
     await failure(unreached.send(get));
-    // A server that nobody vouches for never sees the request.
+    // An untrusted server never receives the request.
     await writeFile(file("ca.crt"), makeCertificate({ commonName: "stranger" }).cert);
     await failure(clientOf(port).send(get));
     await failure(clientOf(port).send(get, AbortSignal.abort()));
     expect(sockets.size).toBe(1);
   });
 
-  it("knows that something may have arrived where the connection broke afterwards", async () => {
+  it("fails without retrying when the connection breaks after the request is sent", async () => {
     const { port, sockets } = await serve((request, response) => {
       if (request.url === "/ok") response.end("{}");
       else request.socket.destroy();
     });
     const client = clientOf(port);
     await failure(client.send(get));
-    // The same on a connection that was kept.
+    // Repeat on a reused connection.
     await client.send({ ...get, path: "/ok" });
     await failure(client.send(get));
     expect(sockets.size).toBe(2);
   });
 
-  it("gives up after its time, and when it is told to", async () => {
+  it("fails on timeout and on abort", async () => {
     const { port } = await serve(() => {});
     const clock = makeFakeClock();
     const client = clientOf(port, { clock });
@@ -186,12 +186,12 @@ describe("the JSON client", () => {
       "is far too large",
       (response: Parameters<RequestListener>[1]) => void response.end(`"${"x".repeat(2 ** 21)}"`),
     ],
-  ])("takes an answer that %s for none", async (_name, answer) => {
+  ])("fails on a response that %s", async (_name, answer) => {
     const { port } = await serve((_request, response) => answer(response));
     expect((await failure(clientOf(port).send(get))).message).toContain(String(port));
   });
 
-  it("names the file that it cannot read, and refuses an address without TLS", async () => {
+  it("names an unreadable file and rejects a non-HTTPS URL", async () => {
     const { port } = await serve(() => {});
     const error = await failure(clientOf(port, { bearerFile: file("missing") }).send(get));
     expect(error.message).toMatch(/cannot read the token file .*missing/);

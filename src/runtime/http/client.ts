@@ -1,4 +1,4 @@
-/** JSON over HTTPS with kept connections, on node:https alone: small enough for an agent. */
+/** A JSON client with keep-alive connections. It uses only node:https, to keep the agent small. */
 import { type Agent, request as httpsRequest, type RequestOptions } from "node:https";
 import type { Clock } from "../clock.ts";
 import {
@@ -14,7 +14,7 @@ export { bearerPattern, NoAnswer } from "./connector.ts";
 export interface JsonAnswer {
   status: number;
   headers: Record<string, string>;
-  /** What the JSON says; undefined where the body is empty. */
+  /** The parsed JSON, or undefined if the body is empty. */
   body: unknown;
 }
 
@@ -24,14 +24,14 @@ export interface JsonRequest {
   path: string;
   body?: unknown;
   headers?: Record<string, string>;
-  /** From the call to the whole answer. */
+  /** Timeout for receiving the complete response. */
   timeoutMs: number;
-  /** Not on a connection that lay idle. */
+  /** Closes idle connections first, so that the request uses a new one. */
   anew?: boolean;
 }
 
 export interface HttpClient {
-  /** Throws {@link NoAnswer}; every answer, also one that refuses, is a value. Redirects are not followed. */
+  /** Returns a response of any status, or throws {@link NoAnswer}. Does not follow redirects. */
   send(request: JsonRequest, signal?: AbortSignal): Promise<JsonAnswer>;
   close(): void;
 }
@@ -40,7 +40,7 @@ export interface HttpClientOptions extends Destination, CredentialOptions {
   clock: Clock;
 }
 
-/** Answers of the coordinator are a few hundred bytes; what is larger comes from somebody else. */
+/** Coordinator responses are a few hundred bytes, so one that exceeds this limit is from another server. */
 const largestAnswer = 1024 * 1024;
 
 export const makeHttpClient = (
@@ -78,7 +78,7 @@ export const makeHttpClient = (
   return { send, close: () => connector.close() };
 };
 
-/** Where one connection was dead, those that lie idle beside it are not tried one after the other. */
+/** After one connection has failed, the idle ones are probably dead too. Closing them avoids trying each in turn. */
 const dropIdle = (pool: Agent): void => {
   for (const sockets of Object.values(pool.freeSockets)) for (const socket of sockets ?? []) socket.destroy();
 };

@@ -1,9 +1,8 @@
 import type { Server, Socket } from "node:net";
 
 /**
- * Keeps `most` connections at a time. For ports that anybody may reach and that a kubelet must: room for the next one is made
- * by whichever address has the most, of its oldest. So who opens connections without end keeps nobody else out, and ends no
- * container. Returns what ends them all.
+ * Limits concurrent connections. At the limit, the address with the most connections loses its oldest one, so a flood
+ * can neither lock out other clients nor fail the kubelet's probes. Returns a function that closes all connections.
  */
 export const evictOldest = (server: Server, most: number): (() => void) => {
   const open = new Map<string, Set<Socket>>();
@@ -21,7 +20,7 @@ export const evictOldest = (server: Server, most: number): (() => void) => {
     for (const [other, own] of open) if (own.size > most.size) [address, most] = [other, own];
     const [oldest] = most;
     if (oldest === undefined) return;
-    // Its `close` comes after the next connection.
+    // Remove it now, because its `close` event can arrive after the next connection.
     forget(address, oldest);
     oldest.destroy();
   };

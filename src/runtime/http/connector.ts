@@ -6,7 +6,7 @@ import { messageOf } from "../../core/message.ts";
 import { fs } from "../builtin.ts";
 import { machineAuthorities } from "../tls/authorities.ts";
 
-/** No whole answer: the request may or may not have been done. */
+/** No complete response was received, so the outcome of the request is unknown. */
 export class NoAnswer extends Error {
   override readonly name = "NoAnswer";
 }
@@ -23,7 +23,7 @@ export interface Destination {
 export interface CredentialOptions {
   /** PEM certificates to trust, read again when the file changes. Default: the system's CAs. */
   caFile?: string | undefined;
-  /** The same as text. */
+  /** PEM certificates to trust, instead of `caFile`. */
   ca?: string | undefined;
   /** The bearer token, read again when the file changes. */
   bearerFile?: string | undefined;
@@ -43,10 +43,10 @@ export interface Connector {
   close(): void;
 }
 
-/** One word that a header can hold, or nothing: an empty file is one that is being written. */
+/** Printable ASCII without spaces. An empty value is allowed, because the file may be in the middle of a write. */
 export const bearerPattern = /^[!-~]*$/;
 
-/** The content of a file that others replace now and then; of a pipe, what came out of it once. */
+/** Returns a reader that reloads the file when it changes. A pipe is read only once. */
 const follow = (file: string | undefined, what: string): (() => string | undefined) => {
   let known: { version: string; text: string } | undefined;
   return () => {
@@ -84,13 +84,13 @@ export const makeConnector = (
   if (base.protocol !== "https:") throw new Error(`${server} is no https:// address`);
   let agent: { ca: string | undefined; pool: Agent } | undefined;
 
-  /** One pool per CA: connections made under an old one are given up with it. */
+  /** Replaces the pool when the CA changes, closing connections that were verified with the old one. */
   const poolFor = (ca: string | undefined): Agent => {
     if (agent && agent.ca === ca) return agent.pool;
     const old = agent?.pool;
     agent = {
       ca,
-      // Without a limit on what is under way: a renewal must not queue behind those that wait for other resources.
+      // No limit on active sockets: a renewal must not queue behind long polls for other resources.
       pool: new Agent({
         keepAlive: true,
         maxFreeSockets: 8,

@@ -3,12 +3,12 @@ import { expect, it } from "vitest";
 import { loopbacks } from "../../../test/support/loopbacks.ts";
 import { servePlain } from "./plain-server.ts";
 
-/** What others reach this machine by; none where it has no network. */
+/** This machine's non-loopback IPv4 addresses, if any. */
 const outside = Object.values(networkInterfaces())
   .flatMap((found) => found ?? [])
   .flatMap(({ internal, family, address }) => (!internal && family === "IPv4" ? [address] : []));
 
-it.each([true, false])("answers at both of the machine's own addresses; local: %s", async (local) => {
+it.each([true, false])("serves both loopback addresses, and others only if not local (local: %s)", async (local) => {
   const server = await servePlain({ local, port: 0, connections: 8 }, (_request, response) => {
     response.end("here");
   });

@@ -1,4 +1,4 @@
-/** A small HTTP server without TLS and without a framework: for an agent beside every pod. */
+/** A minimal HTTP server for the agent, without TLS or a framework. */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo, Server as NetServer } from "node:net";
 import { http, net } from "../builtin.ts";
@@ -6,18 +6,18 @@ import { evictOldest } from "./connection-limit.ts";
 import { messageOf } from "../../core/message.ts";
 
 export interface PlainServer {
-  /** The port that it listens on. */
+  /** The bound port. */
   port: number;
-  /** Ends open connections too. */
+  /** Also closes open connections. */
   close(): Promise<void>;
 }
 
-/** Requests are small and from near: what is slow or large is cut off. Milliseconds, bytes. */
+/** Requests are small and local, so slow or large ones are aborted. Sizes are in bytes. */
 const limits = { requestMs: 5000, idleMs: 65_000, headers: 4096, headerCount: 32, body: 1024 };
 
 /**
- * The body, for a handler that wants it and calls this first; undefined where it is longer than `most` characters. The rest is
- * taken off the wire all the same, so that its sender comes to read the answer.
+ * Reads the body, or returns undefined if it exceeds the limit in characters. The excess is still drained, so that the
+ * client can read the response. A handler must call this before its first `await`.
  */
 export const readBody = (request: IncomingMessage, most: number): Promise<string | undefined> => {
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
@@ -30,7 +30,7 @@ export const readBody = (request: IncomingMessage, most: number): Promise<string
   return promise;
 };
 
-/** Nobody wants the body: it is taken off the wire up to a limit, and forgotten. Most requests have none. */
+/** Drains an unread body, and aborts the request if it exceeds the limit. Most requests have no body. */
 const discardBody = (request: IncomingMessage): void => {
   const { headers } = request;
   if (headers["content-length"] === undefined && headers["transfer-encoding"] === undefined) return;
@@ -49,12 +49,14 @@ const bind = async (server: NetServer, port: number, host?: string): Promise<num
   return (server.address() as AddressInfo).port;
 };
 
-/** What a machine without IPv6 says to `::1`. */
+/** Errors from binding `::1` on a machine without IPv6. */
 const lacksIPv6 = ["EAFNOSUPPORT", "EADDRNOTAVAIL"];
 
 /**
- * Binds and serves every address, or with `local` this machine's own alone: 127.0.0.1, and ::1 where there is IPv6.
- * `connections`: how many are kept at a time. Throws one line that says which port cannot be had. `handle` must not throw.
+ * Listens on all addresses or, with `local`, only on 127.0.0.1 and ::1 (if IPv6 is available). `connections` is the
+ * connection limit. `handle` must not throw.
+ *
+ * @throws Error if the port cannot be bound.
  */
 export const servePlain = async (
   { local, port: wanted, connections }: { local: boolean; port: number; connections: number },

@@ -84,7 +84,7 @@ const clientOf = (port: number) => {
   return client;
 };
 
-/** Everything the server says on a connection of its own to `text`. */
+/** Reads from the socket until it closes. */
 const said = (socket: Socket): Promise<string> =>
   new Promise((resolve, reject) => {
     let answer = "";
@@ -93,14 +93,14 @@ const said = (socket: Socket): Promise<string> =>
     socket.on("error", reject);
   });
 
-/** `over`: a connection that is there already. */
+/** Sends raw text over TLS, optionally on an existing TCP connection. */
 const raw = (port: number, text: string, over?: Socket): Promise<string> => {
   const where = over === undefined ? { host: "127.0.0.1", port } : { host: "127.0.0.1", socket: over };
   const socket = connectTls({ ...where, ca: authority.cert }, () => socket.write(text));
   return said(socket);
 };
 
-/** Connections of another address that say nothing. */
+/** Opens idle connections from another source address. */
 const crowd = async (port: number, size: number): Promise<Socket[]> => {
   const sockets = Array.from({ length: size }, () =>
     connectTcp({ port, host: "127.0.0.1", localAddress: "127.0.0.2" }).on("error", () => {}),
@@ -110,7 +110,7 @@ const crowd = async (port: number, size: number): Promise<Socket[]> => {
   return sockets;
 };
 
-/** Name in the certificate that a new connection is shown. */
+/** The common name of the certificate served to a new connection. */
 const shownName = (port: number): Promise<string | undefined> =>
   new Promise((resolve, reject) => {
     const socket = connectTls({ host: "127.0.0.1", port, ca: authority.cert }, () => {
@@ -121,8 +121,8 @@ const shownName = (port: number): Promise<string | undefined> =>
     socket.on("error", reject);
   });
 
-describe("the API server", () => {
-  it("carries the caller's trace id, or one of its own", async () => {
+describe("the HTTPS server", () => {
+  it("uses the caller's trace ID or generates one", async () => {
     const client = clientOf((await serve()).port);
     const trace = "4bf92f3577b34da6a3ce929d0e0e4736";
     const send = (traceparent: string) =>
@@ -131,7 +131,7 @@ describe("the API server", () => {
     expect((await send("nonsense")).body).toMatchObject({ trace: expect.stringMatching(/^[\da-f]{32}$/) });
   });
 
-  it("answers problems as RFC 9457 says, with Retry-After", async () => {
+  it("returns RFC 9457 errors with Retry-After", async () => {
     const answer = await clientOf((await serve()).port).send({
       method: "GET",
       path: "/busy",
@@ -146,7 +146,7 @@ describe("the API server", () => {
     });
   });
 
-  it("never takes an API server that does not answer for a no", async () => {
+  it("returns a retryable 503 when the Kubernetes API server is unreachable", async () => {
     const { port } = await serve();
     const answer = await clientOf(port).send({ method: "GET", path: "/away", timeoutMs: 5000 });
     expect(answer).toMatchObject({
@@ -156,7 +156,7 @@ describe("the API server", () => {
     });
   });
 
-  it("says that the outcome is unknown where a handler fails, and tells nobody why but the log", async () => {
+  it("returns outcome_unknown for a handler error and reports the cause only in the log", async () => {
     const answer = await clientOf((await serve()).port).send({
       method: "GET",
       path: "/bug",
@@ -184,20 +184,20 @@ describe("the API server", () => {
       '{"__proto__":{"a":1}}',
       "invalid_request",
     ],
-  ])("refuses %s", async (_name, headers, payload, code) => {
+  ])("rejects %s", async (_name, headers, payload, code) => {
     const { app } = await serve({ body: 1000 });
     const answer = await app.inject({ method: "POST", url: "/echo", headers, payload });
     expect(problemSchema.safeParse(answer.json()).data?.code).toBe(code);
     expect(answer.statusCode).toBe(answer.json().status);
   });
 
-  it("refuses a method that needs a content type and has none", async () => {
+  it("rejects a request without a required content type", async () => {
     const { port } = await serve();
     const answer = await raw(port, "QUERY /echo HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     expect(answer).toContain("invalid_request");
   });
 
-  it("refuses an unknown path by name", async () => {
+  it("rejects an unknown path and names it in the error", async () => {
     const { app } = await serve();
     const answer = await app.inject({ method: "GET", url: "/v2/nothing?token=x" });
     expect(answer.json()).toMatchObject({
@@ -206,21 +206,21 @@ describe("the API server", () => {
     });
   });
 
-  it("refuses headers that are too large, and what is no HTTP", async () => {
+  it("rejects oversized headers and malformed HTTP", async () => {
     const { port } = await serve({ headers: 2048 });
     const large = await raw(port, `GET /busy HTTP/1.1\r\nHost: x\r\nX: ${"y".repeat(3000)}\r\n\r\n`);
     expect(large).toContain("payload_too_large");
     expect(await raw(port, "hello\r\n\r\n")).toMatch(/^HTTP\/1\.1 400[\s\S]*invalid_request/);
   });
 
-  it("hangs up on a request that does not arrive in time", async () => {
+  it("closes the connection when a request does not arrive in time", async () => {
     const { app, port } = await serve({ requestMs: 50 });
     expect(app.server.requestTimeout).toBe(50);
     const answer = await raw(port, "POST /echo HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{");
     expect(answer).toMatch(/^(HTTP\/1\.1 400|$)/);
   });
 
-  it("closes in 2 s, whatever others leave unfinished", async () => {
+  it("closes within 2 s despite incomplete requests", async () => {
     const { app, port } = await serve();
     let open = 0;
     app.server.on("connection", () => (open += 1));
@@ -240,7 +240,7 @@ describe("the API server", () => {
     await closed;
   });
 
-  it("takes a caller who goes away in the middle of a request for no fault of its own", async () => {
+  it("logs no error when a client disconnects during its request", async () => {
     const { app, port } = await serve();
     const begun = new Promise<void>((resolve) => app.server.once("request", () => resolve()));
     const socket = connectTls({ host: "127.0.0.1", port, ca: authority.cert });
@@ -252,7 +252,7 @@ describe("the API server", () => {
     expect(lines.join("")).not.toContain('"level":"error"');
   });
 
-  it("answers requests that come together on one connection, and cuts off who sends them without end", async () => {
+  it("serves pipelined requests and closes a connection that exceeds the limit", async () => {
     const { port, asked } = await serve();
     const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n`;
     const few = `${get("/busy")}\r\n`.repeat(3) + `${get("/busy")}Connection: close\r\n\r\n`;
@@ -262,7 +262,7 @@ describe("the API server", () => {
     expect(asked()).toBe(4);
   });
 
-  it("takes no more connections than its limit, and answers who has few, however many another opens", async () => {
+  it("enforces the connection limit without locking out other addresses", async () => {
     const { port } = await serve({ connections: 10 });
     const early = connectTcp(port, "127.0.0.1");
     await new Promise((resolve) => early.once("connect", resolve));
@@ -274,7 +274,7 @@ describe("the API server", () => {
     expect(await raw(port, request, early)).toContain("409");
   });
 
-  it("names the address that it cannot have", async () => {
+  it("names the address that it cannot bind", async () => {
     const { port } = await serve();
     const second = await makeApiServer({
       ...deps,
@@ -284,7 +284,7 @@ describe("the API server", () => {
     await expect(listen(second, "127.0.0.1", port)).rejects.toThrow(`cannot listen on 127.0.0.1:${port}`);
   });
 
-  it("answers at every address, and at those of IPv4 where the machine has no other", async () => {
+  it("listens on all addresses and falls back to IPv4 without IPv6", async () => {
     const opsServer = () => {
       const app = makeOpsServer({ ...deps, ops: { metrics: [], live: [], ready: [] } });
       closers.push(() => app.close());
@@ -301,8 +301,8 @@ describe("the API server", () => {
   });
 });
 
-describe("the certificate", () => {
-  it("is taken up from the files without a restart; a damaged one is logged once and changes nothing", async () => {
+describe("the serving certificate", () => {
+  it("is reloaded without a restart, and an invalid replacement is logged once and ignored", async () => {
     const { port } = await serve();
     expect(await shownName(port)).toBe("first");
 
@@ -320,12 +320,12 @@ describe("the certificate", () => {
     expect(lines.join("")).toContain("certificate reloaded");
   });
 
-  it("and key must fit: a key of another certificate is refused with both names", async () => {
+  it("is rejected with both file names if the key does not match", async () => {
     await writeFile(file("tls.key"), makeCertificate({ commonName: "other" }).key);
     await expect(serve()).rejects.toThrow(/tls\.crt and .*tls\.key are no certificate and key that fit/);
   });
 
-  it("that is missing is named", async () => {
+  it("is rejected with the file name if a file is missing", async () => {
     await rm(file("tls.key"));
     await expect(serve()).rejects.toThrow(/cannot read .*tls\.key/);
   });
@@ -348,10 +348,10 @@ describe("metrics and health", () => {
     expect(answer.body).toContain('fenceline_acquire_total{outcome="granted"} 0');
   });
 
-  it("answers the kubelet, however many connections others keep open", async () => {
+  it("serves kubelet probes during a connection flood", async () => {
     const { app } = ops();
     const port = await listen(app, "127.0.0.1", 0);
-    // It has connected, and many more do before its request is read.
+    // The flood arrives between the kubelet's connection and its request.
     const kubelet = connectTcp(port, "127.0.0.1");
     await new Promise((resolve) => kubelet.once("connect", resolve));
     await crowd(port, 200);
@@ -360,7 +360,7 @@ describe("metrics and health", () => {
     expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
   });
 
-  it("is ready only while every check says so, and names those that fail", async () => {
+  it("is ready only while all checks pass, and names those that fail", async () => {
     const { app, ready } = ops();
     let fault: string | undefined = "nothing heard for 12 s";
     ready.push(
@@ -375,7 +375,7 @@ describe("metrics and health", () => {
     expect((await app.inject("/readyz")).statusCode).toBe(200);
   });
 
-  it("takes a check that fails to answer for a failure", async () => {
+  it("treats a check that throws as failed", async () => {
     const { app, ready } = ops();
     ready.push({
       name: "odd",

@@ -1,4 +1,4 @@
-/** The HTTP servers of the process: the API over TLS, and metrics and health in the clear. */
+/** The process's servers: HTTPS for the API, and plain HTTP for metrics and health checks. */
 import { STATUS_CODES, type IncomingMessage } from "node:http";
 import type { Server as HttpServer } from "node:http";
 import type { Server as HttpsServer } from "node:https";
@@ -17,16 +17,16 @@ import { type Check, runChecks } from "../health.ts";
 import type { Logger } from "../logger.ts";
 import { errorOf, messageOf } from "../../core/message.ts";
 
-/** What one client may take. Sizes in bytes, times in milliseconds. */
+/** Request and connection limits. Sizes are in bytes, times in milliseconds. */
 export interface Limits {
   body: number;
   headers: number;
   headerCount: number;
-  /** For a request to arrive as a whole. */
+  /** Timeout for receiving a complete request. */
   requestMs: number;
-  /** For a connection on which nothing moves; longer than the longest wait of an answer. */
+  /** Idle connection timeout. It must exceed the longest long poll. */
   idleMs: number;
-  /** Room for the next one is made by the address that has the most. */
+  /** At this limit, the address with the most connections loses its oldest one. */
   connections: number;
 }
 
@@ -42,12 +42,12 @@ const apiLimits: Limits = {
 /** Metrics and health: short requests without bodies, from a few clients. */
 const opsLimits = { ...apiLimits, body: 1024, headers: 8192, connections: 64 };
 
-/** An error that knows the answer to who asked. */
+/** An error that carries its HTTP response. */
 interface Answerable extends Error {
   readonly problem: Problem;
 }
 
-/** Thrown by a handler to give this answer. */
+/** Thrown by a handler to send an error response. */
 export class ProblemError extends Error implements Answerable {
   readonly problem: Problem;
   constructor(body: Problem) {
@@ -57,7 +57,7 @@ export class ProblemError extends Error implements Answerable {
   }
 }
 
-/** The one place where errors become answers. */
+/** Maps an expected error to its response. Returns undefined for other errors. */
 const problemOf = (error: unknown, limits: Limits): Problem | undefined => {
   if (!(error instanceof Error)) return undefined;
   if ("problem" in error) return (error as Answerable).problem;
@@ -81,7 +81,7 @@ const problemOf = (error: unknown, limits: Limits): Problem | undefined => {
   }
 };
 
-/** The caller went away before its request was here as a whole: nobody hears an answer, and nothing is wrong with us. */
+/** Whether the client disconnected before sending its complete request. This is not a server error. */
 const brokenOff = ({ raw }: FastifyRequest): boolean => raw.destroyed && !raw.complete;
 
 const sendProblem = async (reply: FastifyReply, body: Problem): Promise<void> => {
@@ -125,7 +125,7 @@ const traceId = (request: IncomingMessage, random: Random): string => {
   return found && !/^0+$/.test(found) ? found : random.uuid().replaceAll("-", "");
 };
 
-/** What cannot even be read as HTTP gets its answer past the framework. */
+/** Responds directly on the socket to malformed HTTP, which never reaches Fastify's handlers. */
 const refuseConnection =
   (limits: Limits) =>
   (error: Error & { code?: string }, socket: Socket): void => {
@@ -150,10 +150,10 @@ const fastifyOptions = (limits: Limits, random: Random) => ({
   requestTimeout: limits.requestMs,
   connectionTimeout: limits.idleMs,
   keepAliveTimeout: limits.idleMs,
-  // A kept connection that waits for its next request must not hold up the end of the process.
+  // Idle keep-alive connections must not delay shutdown.
   forceCloseConnections: "idle" as const,
   return503OnClosing: false,
-  // Names may have 253 characters; what is longer is refused by name and not by the router.
+  // Names have up to 253 characters. Let longer ones reach validation, which gives a clearer error than the router.
   routerOptions: { maxParamLength: 1024 },
   frameworkErrors: (error: Error, _request: unknown, reply: FastifyReply) =>
     void sendSdkError(reply, problemOf(error, limits) ?? problem("invalid_request", "the path is malformed")),
@@ -164,17 +164,17 @@ const fastifyOptions = (limits: Limits, random: Random) => ({
 const nodeOptions = (limits: Limits) => ({
   maxHeaderSize: limits.headers,
   headersTimeout: limits.requestMs,
-  // Node looks every 30 s only: a slow client would have had three times its time.
+  // Node's default interval of 30 s is three times the request timeout.
   connectionsCheckingInterval: Math.min(1000, limits.requestMs),
 });
 
 export type HttpsApp = FastifyInstance<HttpsServer>;
 export type HttpApp = FastifyInstance;
 
-/** Requests that one connection may have open. Hardly anybody sends the next one before the last is answered. */
+/** Maximum requests in flight per connection. Few clients use pipelining at all. */
 const openEach = 4;
 
-/** Cuts off who sends requests without end and waits for no answer: one connection would fill the memory. */
+/** Closes a connection that pipelines too many requests, which could otherwise exhaust memory. */
 const refuseFloods = <Server extends HttpServer | HttpsServer>(app: FastifyInstance<Server>): void => {
   const open = new WeakMap<Socket, number>();
   app.addHook("onRequest", ({ raw: { socket } }, _reply, done) => {
@@ -197,10 +197,10 @@ const refuseFloods = <Server extends HttpServer | HttpsServer>(app: FastifyInsta
   });
 };
 
-/** For answers that are under way when a server closes. */
+/** Grace period for responses in flight when a server closes. */
 const lastAnswersMs = 2000;
 
-/** Node looks for requests that never end only until the server closes: one would hold up the end of the process. */
+/** Node stops enforcing request timeouts once the server closes, so an incomplete request would block shutdown. */
 const closeInTime = <Server extends HttpServer | HttpsServer>(
   app: FastifyInstance<Server>,
   clock: Clock,
@@ -245,13 +245,15 @@ const equip = <Server extends HttpServer | HttpsServer>(
 };
 
 /**
- * The API over TLS 1.2 or newer. Add routes to the result, then {@link listen}. A certificate that changes at its source is
- * taken up for new connections. Throws where the first one cannot be used.
+ * Creates the HTTPS server (TLS 1.2 or later). Add routes, then call {@link listen}. A rotated certificate is used for
+ * new connections.
+ *
+ * @throws Error if the initial certificate is unusable.
  */
 export const makeApiServer = async (
   deps: RuntimeDeps & {
     certificate: CertificateSource;
-    /** Hears until when the certificate counts that is shown from now on. */
+    /** Called with the expiry of each certificate when it is loaded. */
     onCertificate?: (until: WallTime) => void;
     limits?: Partial<Limits>;
   },
@@ -289,14 +291,14 @@ export const makeApiServer = async (
   return app;
 };
 
-/** Where metrics are read, and what is asked before the process is called alive or ready. */
+/** Metric registries, liveness checks and readiness checks. */
 export interface Ops {
   metrics: readonly { contentType: string; metrics(): Promise<string> }[];
   live: readonly Check[];
   ready: readonly Check[];
 }
 
-/** `/metrics`, `/livez` and `/readyz` without TLS. Checks added to the lists later count at once. */
+/** Serves `/metrics`, `/livez` and `/readyz` without TLS. Checks added to the lists later take effect immediately. */
 export const makeOpsServer = (deps: RuntimeDeps & { ops: Ops }): HttpApp => {
   const app = fastify({ ...fastifyOptions(opsLimits, deps.random), http: nodeOptions(opsLimits) });
   equip(app, opsLimits, deps.log);
@@ -316,15 +318,17 @@ export const makeOpsServer = (deps: RuntimeDeps & { ops: Ops }): HttpApp => {
   return app;
 };
 
-/** What a machine without IPv6 says to `::`. */
+/** Whether binding `::` failed because the machine has no IPv6. */
 const lacksIPv6 = (error: unknown): boolean =>
   error instanceof Error &&
   "code" in error &&
   (error.code === "EAFNOSUPPORT" || error.code === "EADDRNOTAVAIL");
 
 /**
- * Binds; resolves with the port (0 picks a free one). `::` is every address of IPv6 and IPv4, or of IPv4 alone where the
- * machine has nothing else. Throws one line that says which address cannot be had.
+ * Binds the server and returns its port; port 0 picks a free one. `::` binds all IPv6 and IPv4 addresses, or only IPv4
+ * on a machine without IPv6.
+ *
+ * @throws Error if the address cannot be bound.
  */
 export const listen = async (app: HttpsApp | HttpApp, host: string, port: number): Promise<number> => {
   try {
@@ -343,7 +347,7 @@ export const listen = async (app: HttpsApp | HttpApp, host: string, port: number
   return typeof address === "object" && address ? address.port : port;
 };
 
-/** Aborted when the caller goes away before it has its answer. */
+/** Aborted when the client disconnects before the response is complete. */
 export const goneSignal = ({ raw }: FastifyReply): AbortSignal => {
   const gone = new AbortController();
   raw.once("close", () => {

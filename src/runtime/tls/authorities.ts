@@ -1,7 +1,7 @@
-// By its default export: an older Node, which is named in one line, would stumble over a name that it has not.
+// Use the default export: on older Node versions, a missing named import would fail before the version check runs.
 import tls from "node:tls";
 
-/** Certificates of the authorities that this machine trusts, PEM. A container without any has those that come with Node. */
+/** The system's CA certificates as PEM, or Node's bundled ones if the container has none. */
 export const machineAuthorities = (): string[] => {
   const system = tls.getCACertificates("system");
   return system.length > 0 ? system : [...tls.rootCertificates];

@@ -9,12 +9,12 @@ export interface KeyPair {
   key: Buffer;
 }
 
-/** Where a server's certificate comes from, and how often it is read again. */
+/** The source of a serving certificate and its reload interval. */
 export interface CertificateSource {
-  /** Names both halves, for messages. */
+  /** Identifies the certificate and key in messages. */
   name: string;
   pollMs: number;
-  /** Rejects with one line that says what cannot be read. */
+  /** Rejects with a one-line error that names the unreadable source. */
   read(): Promise<KeyPair>;
 }
 
@@ -28,7 +28,7 @@ const readMounted = async (file: string): Promise<Buffer> => {
   }
 };
 
-/** Contents are compared, so that swapped links and equal times are no riddle. */
+/** Polls file contents, so that symlink swaps and unchanged modification times cannot hide a rotation. */
 export const certificateFiles = (certFile: string, keyFile: string): CertificateSource => ({
   name: `${certFile} and ${keyFile}`,
   pollMs: 5000,
@@ -38,7 +38,7 @@ export const certificateFiles = (certFile: string, keyFile: string): Certificate
   },
 });
 
-/** Reads a pair that belongs together; throws one line that names the source otherwise. */
+/** Reads a certificate and key. Throws an error that names the source if they are invalid or do not match. */
 export const readKeyPair = async (source: CertificateSource): Promise<KeyPair> => {
   const pair = await source.read();
   try {
@@ -52,8 +52,8 @@ export const readKeyPair = async (source: CertificateSource): Promise<KeyPair> =
 };
 
 /**
- * Calls `use` with every new pair until the signal is aborted. A damaged one is logged once and changes nothing: the
- * pair in use stays until its successor is whole.
+ * Calls `use` with each new key pair until the signal is aborted. An invalid pair is logged once and ignored, so the
+ * current one stays in use.
  */
 export const followKeyPair = async (
   source: CertificateSource,

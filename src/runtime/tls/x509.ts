@@ -1,15 +1,15 @@
-/** Makes and reads X.509 certificates: ECDSA P-256, nothing but what TLS peers ask for. */
+/** Issues and parses X.509 certificates: ECDSA P-256, with only the extensions that TLS peers require. */
 import { createPrivateKey, type webcrypto, X509Certificate as NodeCertificate } from "node:crypto";
 import { isIP } from "node:net";
 import { type WallTime, wallTime } from "../../core/time.ts";
 
-/** A certificate and the key that belongs to it, as PEM. */
+/** A certificate and its private key, as PEM. */
 export interface Pair {
   cert: string;
   key: string;
 }
 
-/** From when until when a certificate counts: whole seconds. */
+/** A certificate's validity period, with a precision of one second. */
 export interface Validity {
   from: WallTime;
   until: WallTime;
@@ -19,7 +19,7 @@ const dateOf = (time: WallTime): Date => new Date(Number(time / 1000n));
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-/** Half a second and 20 MB that only who issues has to spend. */
+/** Loaded lazily, because it costs 0.5 s and 20 MB and is needed only for issuing. */
 const library = async () => {
   await import("reflect-metadata");
   return import("@peculiar/x509");
@@ -37,7 +37,7 @@ const pairOf = async (
 
 const newKeys = () => crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
 
-/** An authority of its own. Its name differs from those of earlier ones, as what it signs names it. */
+/** Issues a self-signed CA. `name` must differ from earlier CAs, because certificates refer to their issuer by name. */
 export const issueAuthority = async (name: string, { from, until }: Validity): Promise<Pair> => {
   const x509 = await library();
   const keys = await newKeys();
@@ -56,7 +56,7 @@ export const issueAuthority = async (name: string, { from, until }: Validity): P
   return pairOf(x509, certificate, keys.privateKey);
 };
 
-/** A certificate for a server under these DNS names and addresses. */
+/** Issues a serving certificate for these DNS names and IP addresses. */
 export const signServing = async (
   authority: Pair,
   names: readonly string[],
@@ -104,13 +104,13 @@ export const createUnusableSigningRequest = async (): Promise<string> => {
   return request.toString("pem");
 };
 
-/** What a certificate says of itself; undefined for text that is none. */
+/** A parsed certificate. */
 export interface Certificate extends Validity {
   subject: string;
   names: readonly string[];
-  /** Whether it stands for this DNS name or address, however that is written. */
+  /** Whether the certificate is valid for this DNS name or IP address, in any notation. */
   isFor(name: string): boolean;
-  /** Whether this authority signed it. */
+  /** Whether the given CA, as PEM, signed the certificate. */
   signedBy(authority: string): boolean;
 }
 
@@ -144,7 +144,7 @@ export const readCertificate = (pem: string): Certificate | undefined => {
   }
 };
 
-/** Whether the key is the certificate's own, and both can be read. */
+/** Whether the certificate and private key are valid and match. */
 export const belongTogether = ({ cert, key }: Pair): boolean => {
   try {
     return new NodeCertificate(cert).checkPrivateKey(createPrivateKey(key));
