@@ -207,7 +207,7 @@ const known = <Result>(entry: LedgerEntry, called: string, cause: unknown): Effe
       );
     case "intended":
     case "sent":
-      throw new Error("unreachable: it is sent, or waited for");
+      throw new Error("unreachable: an intended or sent effect has no recorded outcome");
   }
 };
 

@@ -124,7 +124,7 @@ describe("acquire", () => {
     expect(await failureOf(acquire(client, "orders"))).toBeInstanceOf(TypeError);
     expect(coordinator.calls).toEqual([]);
     expect(() => connect({ server: "http://127.0.0.1:1", tokenFile: "token" })).toThrow(
-      "no https:// address",
+      "not an https:// URL",
     );
   });
 });

@@ -7,7 +7,7 @@
  * | Kysely | `transaction().execute(work)` | `transaction.executeQuery(query)` |
  * | Knex | `transaction(work)` | `transaction.raw(text)` |
  * | Postgres.js | `begin(work)` | `transaction.unsafe(text)` |
- * | Drizzle, and whatever else looks like it | `transaction(work)` | `transaction.execute(text)` |
+ * | Drizzle and compatible libraries | `transaction(work)` | `transaction.execute(text)` |
  */
 import type { ClientBase } from "pg";
 

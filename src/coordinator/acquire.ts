@@ -37,7 +37,7 @@ export const tryAcquire = async (deps: CoordinatorDeps, acquisition: Acquisition
       return done(
         refuse(
           "not_ready",
-          `the Lease of ${keyOf(resource)} belongs to another program: delete it if nobody needs it, or use a FencedResource with another name`,
+          `the Lease of ${keyOf(resource)} belongs to another program: delete it if it is unused, or use a FencedResource with another name`,
           {
             condition: "LeaseBound/ForeignLease",
           },
@@ -76,7 +76,7 @@ const createEmpty = async (deps: CoordinatorDeps, { resource }: Acquisition): Pr
   if (created.outcome === "ok") deps.cache.put(resource, created.object);
   else if (created.outcome === "refused")
     return done(
-      refuse("not_ready", `the Lease of ${keyOf(resource)} cannot be made: ${created.message}`, {
+      refuse("not_ready", `the Lease of ${keyOf(resource)} cannot be created: ${created.message}`, {
         condition: "LeaseBound/LeaseRefused",
       }),
     );

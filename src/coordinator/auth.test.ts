@@ -70,8 +70,8 @@ describe("authenticate", () => {
   it.each([
     ["no header", undefined],
     ["another scheme", "Basic abc"],
-    ["an empty bearer", "Bearer "],
-    ["an oversized bearer", `Bearer ${"x".repeat(8193)}`],
+    ["an empty bearer token", "Bearer "],
+    ["an oversized bearer token", `Bearer ${"x".repeat(8193)}`],
     ["another audience", `Bearer ${jwt({ aud: ["https://kubernetes.default.svc"] })}`],
     ["an expired token", `Bearer ${jwt({ aud: "fenceline", exp: 1 })}`],
   ])("rejects %s without a TokenReview", async (_case, header) => {

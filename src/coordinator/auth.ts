@@ -85,10 +85,12 @@ const refusedUnasked = (bearer: string, clock: Clock): Problem | undefined => {
     return unauthenticated(`the bearer token is longer than ${bearerMax} characters`);
   const claims = claimsOf(bearer);
   if (claims?.aud !== undefined && ![claims.aud].flat().includes(audience))
-    return unauthenticated(`the bearer token is not for the audience ${audience}: ask for one that is`);
+    return unauthenticated(
+      `the bearer token is not for the audience ${audience}: request one with that audience`,
+    );
   const now = clock.wall() / 1_000_000n;
   if (claims?.exp !== undefined && BigInt(Math.floor(claims.exp)) + skewSeconds < now)
-    return unauthenticated("the bearer token has expired: read the file again, or ask for a new one");
+    return unauthenticated("the bearer token has expired: reload the token file or request a new token");
   return undefined;
 };
 
@@ -152,7 +154,9 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
       );
     // An authenticator without audience support returns none, so the token may be intended for another service.
     if (!status.audiences.includes(audience))
-      return unauthenticated(`the bearer token is not for the audience ${audience}: ask for one that is`);
+      return unauthenticated(
+        `the bearer token is not for the audience ${audience}: request one with that audience`,
+      );
     return principalOf(status.user);
   };
 
@@ -199,7 +203,7 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
         return undefined;
       return problem(
         "forbidden",
-        `${who.user.username} may not ${verb} fencedresources.${group} ${keyOf(resource)}: grant the verb by a Role${verb === "acquire" ? ", or bind the ClusterRole fenceline-worker" : ""}; that counts within ${noMs / 1000} s`,
+        `${who.user.username} may not ${verb} fencedresources.${group} ${keyOf(resource)}: grant the verb in a Role${verb === "acquire" ? ", or bind the ClusterRole fenceline-worker" : ""}; changes take effect within ${noMs / 1000} s`,
         { resource: keyOf(resource) },
       );
     },

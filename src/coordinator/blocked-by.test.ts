@@ -19,7 +19,7 @@ const start = async () => {
 test("busy names the holder, then the lock delay and its end once the lease has expired", async () => {
   const { clock, timeAfter, detail } = await start();
   await clock.advance(14_000);
-  expect(await detail()).toContain(`pod:a/a-1 (token 1) has it since ${timeAfter(0)}`);
+  expect(await detail()).toContain(`pod:a/a-1 (token 1) holds the lease since ${timeAfter(0)}`);
   await clock.advance(2_000);
   expect(await detail()).toContain(
     `the lease of pod:a/a-1 (token 1) expired: grants resume at ${timeAfter(35)}, after the lock delay (20 s)`,

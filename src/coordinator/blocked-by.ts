@@ -41,5 +41,5 @@ export const blockedBy = (
     return "it is about to be granted to another attempt, or is not free yet";
   const { view, object } = known.lease;
   const since = object.spec.acquireTime;
-  return `${nameOf(view)} (token ${grantedToken(view)}) has it${since === undefined ? "" : ` since ${wholeSeconds(since)}`}`;
+  return `${nameOf(view)} (token ${grantedToken(view)}) holds the lease${since === undefined ? "" : ` since ${wholeSeconds(since)}`}`;
 };

@@ -103,7 +103,7 @@ describe("advancing the boundary", () => {
 
 describe("a failed boundary advance", () => {
   for (const fault of ["request-lost", "answer-lost"] as const)
-    it(`no answer (${fault}): outcome unknown, the commit stands, the same attempt gets the same token`, async () => {
+    it(`returns outcome_unknown without a response (${fault}), and the same token on retry`, async () => {
       const { world, one, boundary } = await start();
       boundary.fail(fault);
       expect(await one.acquire(a)).toMatchObject({

@@ -52,7 +52,7 @@ export const unguarded = (resource: ResourceSpec): Refusal => {
   return trouble === undefined
     ? refuse(
         "not_ready",
-        `${boundaryOf(resource)} is not guarded for this Lease yet: the controller does it`,
+        `${boundaryOf(resource)} is not guarded for this Lease yet: wait for the controller to set it up`,
         {
           condition,
           retryAfterMs: 1000,
@@ -92,7 +92,7 @@ export const advanceBoundary = async (
       return done(
         refuse(
           "boundary_closed",
-          `the boundary of ${key} is closed until the controller re-opens it: ask again with the same attempt`,
+          `the boundary of ${key} is closed until the controller reopens it: retry with the same attempt`,
           { retryAfterMs: 1000 },
         ),
       );
@@ -100,21 +100,21 @@ export const advanceBoundary = async (
       return done(
         refuse(
           "issuer_mismatch",
-          `the boundary of ${key} belongs to the cluster ${advanced.issuer}: take it over, or name another one`,
+          `the boundary of ${key} belongs to the cluster ${advanced.issuer}: take it over, or use another boundary`,
         ),
       );
     if (advanced.outcome === "unknown")
       return done(
         refuse(
           "outcome_unknown",
-          `${boundaryOf(resource)} does not answer (${advanced.message}): start it, or correct its Secret; the same attempt may ask again`,
+          `${boundaryOf(resource)} is not responding (${advanced.message}): start it, or correct its Secret, then retry with the same attempt`,
           { condition: "BoundaryGuarded/BoundaryUnreachable", retryAfterMs: 1000 },
         ),
       );
     const now = await readFresh(deps, resource);
     if (now === undefined || claim(now.lease.view, me).kind !== "mine")
       return done(
-        refuse("lost", "another attempt was granted meanwhile: acquire with a new one", {
+        refuse("lost", "the lease was lost before the grant completed: acquire with a new attempt", {
           reason: now === undefined ? "deleted" : lossReason(now.lease.view, me),
         }),
       );
@@ -125,7 +125,9 @@ export const advanceBoundary = async (
     if ("outcome" in raised) return done(raised);
     view = raised;
   }
-  return done(refuse("outcome_unknown", `the boundary of ${key} keeps moving: retry with the same attempt`));
+  return done(
+    refuse("outcome_unknown", `the high-water mark of ${key} keeps changing: retry with the same attempt`),
+  );
 };
 
 /** Commits a token above the high-water mark, after the boundary revealed a rollback of the Lease or the sequence. */
@@ -140,14 +142,14 @@ const aboveMark = async (
   if (mark > ceilingOf(view) + believable)
     return refuse(
       "not_ready",
-      `the boundary of ${key} shows mark ${mark}, far above what was granted: correct the mark, or raise spec.tokens.floor to it, which takes the verb force`,
+      `the boundary of ${key} has high-water mark ${mark}, far above any granted token: correct the mark, or raise spec.tokens.floor to it, which requires the force verb`,
       {
         condition: "TokensConsistent/ImplausibleMark",
       },
     );
   deps.log.warn(
     { resource: key, token: mark },
-    "the boundary knows a higher token than the Lease; raising the sequence",
+    "the high-water mark is ahead of the Lease; raising the sequence",
   );
   const block = await reserveToken(deps, resource, higher(mark, resource.floor));
   if ("outcome" in block) return block;
@@ -163,7 +165,7 @@ const aboveMark = async (
   // Regardless of the write's outcome, continue with the current Lease if this attempt still holds it.
   return after !== undefined && claim(after.lease.view, me).kind === "mine"
     ? after.lease.view
-    : refuse("lost", "another attempt was granted meanwhile: acquire with a new one", {
+    : refuse("lost", "the lease was lost before the grant completed: acquire with a new attempt", {
         reason: after === undefined ? "deleted" : lossReason(after.lease.view, me),
       });
 };

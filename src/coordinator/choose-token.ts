@@ -36,7 +36,7 @@ export const chooseToken = async (
   if (suspect !== undefined) return { ...block, repairs: suspect };
   if (!regressedBlock(view, (block.token - 1n) as Token)) return block;
   deps.metrics.tokenGapsTotal.inc(Number(block.gap));
-  deps.log.warn({ resource: keyOf(resource) }, "the sequence went back in time; raising it");
+  deps.log.warn({ resource: keyOf(resource) }, "the token sequence was rolled back; raising it");
   return reserveToken(deps, resource, jump(ceilingOf(view)));
 };
 
@@ -65,7 +65,7 @@ export const reserveToken = async (
     case "exhausted":
       return refuse(
         "tokens_exhausted",
-        `${key} has granted its last token: make a resource with another name`,
+        `${key} has granted its last token: create a FencedResource with another name`,
       );
     case "sealed":
       return notReady(
@@ -75,14 +75,16 @@ export const reserveToken = async (
     case "not_ready":
       return notReady(
         reserved.reason === "copied" ? "SequenceCopied" : "SequenceMissing",
-        "the token sequence is not open yet: the controller opens it",
+        "the token sequence is not open yet: wait for the controller to open it",
       );
     case "issuer_mismatch":
       return refuse(
         "issuer_mismatch",
-        `the cluster ${reserved.issuer} issues the tokens of ${key}: stop that one, and take its sequence over`,
+        `the cluster ${reserved.issuer} issues the tokens of ${key}: stop Fenceline there, then take over its sequence`,
       );
     case "unavailable":
-      return refuse("store_unavailable", `no tokens for ${key}: ${reserved.message}`, { retryAfterMs: 1000 });
+      return refuse("store_unavailable", `cannot reserve tokens for ${key}: ${reserved.message}`, {
+        retryAfterMs: 1000,
+      });
   }
 };

@@ -99,7 +99,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
       since: after(clock.mono(), -(call.waitedMs ?? 0)),
     });
     if (ticket === undefined)
-      return refuse("overloaded", `too many attempts wait for ${keyOf(resource)}: come back later`, {
+      return refuse("overloaded", `too many attempts are waiting for ${keyOf(resource)}: retry later`, {
         retryAfterMs: 5000,
       });
     try {
@@ -120,8 +120,8 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
   const unavailable = (error: unknown, resource: ResourceName): Refusal => {
     if (!(error instanceof KubeError)) throw error;
     const { message } = error;
-    deps.log.warn({ resource: keyOf(resource), error: message }, "the API server does not answer");
-    return refuse("store_unavailable", `the API server does not answer: ${message}`, { retryAfterMs: 1000 });
+    deps.log.warn({ resource: keyOf(resource), error: message }, "the API server is unavailable");
+    return refuse("store_unavailable", `the API server is unavailable: ${message}`, { retryAfterMs: 1000 });
   };
 
   const timed = async <A extends { outcome: string }>(
@@ -180,7 +180,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
       const resource = await find(name).catch((error: unknown) => unavailable(error, name));
       if (resource === undefined) return unknownResource(keyOf(name));
       if ("outcome" in resource) return resource;
-      deps.log.warn({ resource: keyOf(name), by, reason }, "taken away by force");
+      deps.log.warn({ resource: keyOf(name), by, reason }, "force-release requested");
       return force(deps, name, `${by}: ${reason}`).catch((error: unknown) => unavailable(error, name));
     },
 

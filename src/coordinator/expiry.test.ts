@@ -171,7 +171,7 @@ describe("the delay after an unclean loss", () => {
     });
     expect(await one.renew(a, 1n)).toMatchObject({
       code: "lost",
-      detail: "taken away by ann: stuck",
+      detail: "force-released by ann: stuck",
       extras: { reason: "forced" },
     });
     expect(await grantedAfter(world, wait(one.acquire, b))).toBeCloseTo(22, 0);

@@ -189,7 +189,7 @@ export const readFresh = async (
     return undefined;
   }
   if (before !== undefined && newer(before, lease.view.resourceVersion)) {
-    log.warn({ resource: keyOf(resource) }, "the API server went back in time");
+    log.warn({ resource: keyOf(resource) }, "the API server's state was rolled back");
     cache.regressed();
   }
   return cache.put(resource, lease);

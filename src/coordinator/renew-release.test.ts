@@ -30,7 +30,7 @@ describe("renew and release after expiry", () => {
     ["renew", "release"],
     ["release", "renew"],
   ] as const)
-    it(`${order.join(", then ")}: three times each, and B's Lease stays as it is`, async () => {
+    it(`${order.join(", then ")}: repeated calls leave the new holder's Lease unchanged`, async () => {
       const { world, one } = await takenOver();
       const before = await world.lease();
       for (let time = 0; time < 3; time += 1)
@@ -202,7 +202,7 @@ describe("force-release", () => {
   it("changes nothing when there is no holder", async () => {
     const { world, one } = await start();
     const before = await world.lease();
-    expect(await one.force("stuck")).toEqual({ outcome: "unchanged", reason: "nobody holds it" });
+    expect(await one.force("stuck")).toEqual({ outcome: "unchanged", reason: "no holder" });
     expect((await world.lease()).object).toEqual(before.object);
   });
 

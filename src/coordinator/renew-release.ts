@@ -42,13 +42,9 @@ import type { CoordinatorDeps } from "./deps.ts";
 const rounds = 5;
 
 const busyWriting = (key: string): Refusal =>
-  refuse(
-    "outcome_unknown",
-    `the Lease of ${key} keeps changing, or the API server loses its answers: ask again`,
-    {
-      retryAfterMs: 200,
-    },
-  );
+  refuse("outcome_unknown", `the Lease of ${key} keeps changing, or writes to it get no response: retry`, {
+    retryAfterMs: 200,
+  });
 
 const renewedAnswer = (resource: ResourceSpec, termSeconds: number): Renewed => ({
   outcome: "renewed",
@@ -106,8 +102,8 @@ const refuseRenewal = async (
     const by = reason === "forced" && view && grantedToken(view) === token ? view.forced : undefined;
     const detail =
       by === undefined
-        ? `this attempt does not hold ${keyOf(resource)} any more: acquire with a new one`
-        : `taken away by ${by}`;
+        ? `this attempt no longer holds ${keyOf(resource)}: acquire with a new attempt`
+        : `force-released by ${by}`;
     return refuse("lost", detail, { reason });
   };
   switch (decided.kind) {
@@ -144,7 +140,7 @@ const checkHigherToken = async (
   if (token > ceiling + believable)
     return refuse(
       "invalid_request",
-      `token ${token} was never granted for ${keyOf(resource)}: send the one of your own grant`,
+      `token ${token} was never granted for ${keyOf(resource)}: send the token that acquire returned`,
       {
         field: "token",
       },
@@ -200,7 +196,7 @@ export const release = async (
   });
 };
 
-const nobody = "nobody holds it";
+const nobody = "no holder";
 
 /** The holder whose lease was force-released. */
 interface Taken {

@@ -26,7 +26,7 @@ export const unknownResource = (key: string): Refusal =>
   refuse("unknown_resource", `there is no FencedResource ${key}: apply one, or correct the name`);
 
 export const notOwner = (): Refusal =>
-  refuse("forbidden", "this attempt was made by another identity: choose an attempt of your own");
+  refuse("forbidden", "this attempt belongs to another identity: use a new attempt ID");
 
 export const formatTooNew = (key: string, format: number): Refusal =>
   refuse("not_ready", `the Lease of ${key} has format ${format}: upgrade this replica`, {
@@ -90,12 +90,12 @@ export const notWritten = (
 ): Refusal => {
   const key = keyOf(resource);
   if (written.outcome === "unavailable")
-    return refuse("store_unavailable", `the API server does not take writes: ${written.message}`, {
+    return refuse("store_unavailable", `the API server is not accepting writes: ${written.message}`, {
       retryAfterMs: written.retryAfterMs ?? 1000,
     });
-  log.error({ resource: key, error: written.message }, "the API server refused a Lease write");
+  log.error({ resource: key, error: written.message }, "the API server rejected a Lease write");
   return refuse(
     "store_unavailable",
-    `the API server refused to write the Lease of ${key}: ${written.message}`,
+    `the API server rejected a write to the Lease of ${key}: ${written.message}`,
   );
 };

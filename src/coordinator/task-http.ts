@@ -38,9 +38,9 @@ const closed = (key: string, task: Task): Problem => {
   const { state, reason } = task;
   const detail =
     state === "NeedsReconciliation"
-      ? `nobody knows what became of some work of ${key} (${reason}): see fenceline tasks show ${key}`
+      ? `${key} has work with an unknown outcome (${reason}): see fenceline tasks show ${key}`
       : hasEnded(task)
-        ? `${key} has ended (${state}: ${reason}): fenceline tasks retry ${key} begins it anew`
+        ? `${key} has ended (${state}: ${reason}): to restart it, run fenceline tasks retry ${key}`
         : `this attempt at ${key} is over: begin a new one`;
   return problem("task_ended", detail);
 };
@@ -56,7 +56,7 @@ const outdated = (key: string, token: Token, task: Task): Problem => {
     );
   return hasEnded(task)
     ? closed(key, task)
-    : problem("lost", `this attempt at ${key} does not count any more: it lost the resource, or has ended`);
+    : problem("lost", `this attempt at ${key} is no longer current: it lost the lease or has ended`);
 };
 
 /** Returns the updated task if the message was accepted, and throws ProblemError otherwise. */
@@ -82,7 +82,7 @@ const checkpointOf = ({ checkpoint }: Task) =>
 
 const refuse = async (): Promise<never> => {
   throw new ProblemError(
-    problem("unknown_task", "this installation leaves FencedTasks out: set tasks.enabled in its chart"),
+    problem("unknown_task", "FencedTasks are disabled: set tasks.enabled in the Helm values"),
   );
 };
 
@@ -150,14 +150,14 @@ export const addTaskRoutes = (
     );
     if (before !== undefined)
       throw new ProblemError(
-        problem("outcome_unknown", `nobody knows yet how ${before.attemptId} ended: ask again`, {
+        problem("outcome_unknown", `the outcome of attempt ${before.attemptId} is not known yet: retry`, {
           retryAfterMs: 1000,
         }),
       );
     const isPlanned = status?.attempts.some(({ attemptId, end }) => attemptId === id && end === undefined);
     if (spec.suspend && isPlanned !== true)
       throw new ProblemError(
-        problem("task_ended", `${key} is suspended: set spec.suspend to false when work may begin again`),
+        problem("task_ended", `${key} is suspended: set spec.suspend to false to resume it`),
       );
     const answer = await tasks.send(ref, {
       kind: "begun",
@@ -185,7 +185,7 @@ export const addTaskRoutes = (
       isWorking(task) && task.checkpoint !== undefined && token === task.generation
         ? problem(
             "checkpoint_out_of_order",
-            `${key} is at checkpoint ${task.checkpoint.sequence}: give a higher one than that, not ${sequence}`,
+            `${key} is at checkpoint ${task.checkpoint.sequence}: send a higher sequence number, not ${sequence}`,
           )
         : closed(key, task);
     taken(key, answer, refused, token);
@@ -202,7 +202,7 @@ export const addTaskRoutes = (
     // The outcome of a side effect in flight is not known yet, even to its sender.
     if (inFlight)
       throw new ProblemError(
-        problem("outcome_unknown", `an effect of ${keyOf(resource)} is on its way: ask again`, {
+        problem("outcome_unknown", `a side effect of ${keyOf(resource)} is in flight: retry`, {
           retryAfterMs: 1000,
         }),
       );

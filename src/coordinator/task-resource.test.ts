@@ -72,7 +72,7 @@ test("confirms a holder from the cache unless fresh is set, and always rereads b
 
 test.each<[string, Partial<Boundary>, number | string]>([
   [
-    "counts them",
+    "has a ledger",
     {
       taskActivity: async () => ({
         effects: [{ tokens: [first], inFlight: false, resendable: false }],
@@ -81,16 +81,16 @@ test.each<[string, Partial<Boundary>, number | string]>([
     },
     1,
   ],
-  ["keeps none", {}, 0],
+  ["has no ledger", {}, 0],
   [
-    "is of an older version",
+    "has an older guard",
     { taskActivity: async () => undefined, marks: async () => ({ outcome: "missing" }) },
     0,
   ],
   [
-    "does not answer",
+    "is unreachable",
     { taskActivity: async () => undefined, marks: async () => ({ outcome: "unknown", message: "no route" }) },
-    "the boundary of shop/orders does not say which effects are open (no route): ask again",
+    "cannot read unresolved side effects from the boundary of shop/orders (no route): retry",
   ],
 ])("reads unresolved side effects from a boundary that %s", async (_, boundary, expected) => {
   const { world, resources } = await start(boundary);

@@ -39,7 +39,7 @@ const unanswered = (name: ResourceName, message: string): ProblemError =>
   new ProblemError(
     problem(
       "outcome_unknown",
-      `the boundary of ${keyOf(name)} does not say which effects are open (${message}): ask again`,
+      `cannot read unresolved side effects from the boundary of ${keyOf(name)} (${message}): retry`,
       { condition: "BoundaryGuarded/BoundaryUnreachable", retryAfterMs: 1000 },
     ),
   );

@@ -21,7 +21,7 @@ const watchLagMs = 250;
 const maxYieldMs = 500;
 
 export const draining = (): Refusal =>
-  refuse("not_ready", "this replica is shutting down: ask another one", {
+  refuse("not_ready", "this replica is shutting down: retry on another replica", {
     condition: "Ready/Draining",
     retryAfterMs: 0,
   });
@@ -32,7 +32,7 @@ const busy = (
   ticket: Ticket,
 ): Refusal => {
   const known = cache.get(resource);
-  return refuse("busy", `${blockedBy(known, resources.cached(resource), clock)}; wait, or ask again`, {
+  return refuse("busy", `${blockedBy(known, resources.cached(resource), clock)}; wait or retry`, {
     holder: known?.lease.view.holder,
     holderName: known && nameOf(known.lease.view),
     aheadOnThisReplica: ticket.ahead(),

@@ -12,7 +12,10 @@ const eventsFor = (identity: string, pod: string | undefined) => {
     resources: { get: () => known },
   });
   const caller = { identity, attempt: "attempt" };
-  onWait({ resource, caller, note: { pod, label: undefined }, waitMs: 30_000 }, "worker-1 (token 41) has it");
+  onWait(
+    { resource, caller, note: { pod, label: undefined }, waitMs: 30_000 },
+    "worker-1 (token 41) holds the lease",
+  );
   return recorded;
 };
 
@@ -27,13 +30,13 @@ test("records the reason for a wait on the resource and on the waiting pod", () 
       },
       pod: { apiVersion: "v1", kind: "Pod", namespace: "shop", name: "worker-2", uid: "second" },
       reason: "Waiting",
-      note: "worker-2 waits for shop/orders: worker-1 (token 41) has it",
+      note: "worker-2 waits for shop/orders: worker-1 (token 41) holds the lease",
     },
   ]);
 });
 
 test("records only on the resource when the waiter is not a pod", () => {
   expect(eventsFor("user:somebody", undefined)).toMatchObject([
-    { pod: undefined, note: "user:somebody waits for shop/orders: worker-1 (token 41) has it" },
+    { pod: undefined, note: "user:somebody waits for shop/orders: worker-1 (token 41) holds the lease" },
   ]);
 });

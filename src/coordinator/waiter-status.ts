@@ -51,9 +51,9 @@ export const makeWaiterStatus = (
     try {
       const result = await client.patchStatus(fencedResourceKind, { namespace, name }, patch, signal);
       if (result.outcome === "ok" || result.outcome === "gone") written.set(resource, waiting);
-      else log.debug({ resource, error: result.message }, "number of waiters not written");
+      else log.debug({ resource, error: result.message }, "waiter status update failed");
     } catch (error) {
-      log.debug({ resource, error: String(error) }, "number of waiters not written");
+      log.debug({ resource, error: String(error) }, "waiter status update failed");
     }
   };
 

@@ -104,15 +104,15 @@ describe("responses", () => {
   it.each([
     ["no body", undefined],
     ["null", null],
-    ["a text", "granted"],
+    ["a string body", "granted"],
     ["a list", []],
     ["token 0", { ...grant, token: "0" }],
     ["a token as a number", { ...grant, token: 42 }],
     ["a token too large", { ...grant, token: "9223372036854775808" }],
-    ["no term", { ...grant, leaseDurationMs: undefined }],
-    ["a negative term", { ...grant, leaseDurationMs: -1 }],
-    ["an endless term", { ...grant, leaseDurationMs: Infinity }],
-    ["a term as text", { ...grant, renewAfterMs: "5000" }],
+    ["no lease duration", { ...grant, leaseDurationMs: undefined }],
+    ["a negative lease duration", { ...grant, leaseDurationMs: -1 }],
+    ["an infinite lease duration", { ...grant, leaseDurationMs: Infinity }],
+    ["a renewal interval as text", { ...grant, renewAfterMs: "5000" }],
   ])("treats a grant with %s as no response", async (_, body) => {
     expect(await acquire({ status: 200, body })).toMatchObject({ kind: "silent" });
   });

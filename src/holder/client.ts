@@ -61,7 +61,7 @@ const silence = (error: NoAnswer): Extract<Reply<never>, { kind: "silent" }> => 
   const message = plainText.test(error.message)
     ? `${server}: this server does not speak TLS: check its address`
     : untrusted.test(code)
-      ? `${server}: its certificate is signed by nobody who is trusted here: give the authority of the ConfigMap fenceline-ca as CA file`
+      ? `${server}: certificate signed by an unknown authority: use the CA from the ConfigMap fenceline-ca as the CA file`
       : error.message;
   return { kind: "silent", message: oneLine(message), lasting: lastingCode.test(code) };
 };
@@ -114,7 +114,7 @@ export const call = async <T>(
   if (problem !== undefined) return { kind: "refused", problem };
   return {
     kind: "silent",
-    message: `an answer with status ${answer.status} that is not the coordinator's: check the server's address`,
+    message: `the response (status ${answer.status}) is not from the coordinator: check the server's address`,
     lasting: answer.status < 500 && answer.status !== 408 && answer.status !== 429,
   };
 };

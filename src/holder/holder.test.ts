@@ -267,16 +267,19 @@ describe("failed renewals", () => {
 });
 
 describe("a rejected renewal", () => {
-  it.each(["superseded", "released", "forced", "deleted"] as const)("loses the lease with reason %s", async (reason) => {
-    const bench = await held((coordinator) => {
-      coordinator.answers.renew = () => problemOf("lost", { reason });
-    });
-    await bench.clock.advance(5000);
-    expect(bench.holding.view()).toMatchObject({ state: "lost", reason });
-    expect(reasonOf(bench.holding.lost)).toBe(reason);
-    expect(await bench.holding.release()).toEqual({ kind: "gone", reason });
-    expect(bench.coordinator.count("release")).toBe(0);
-  });
+  it.each(["superseded", "released", "forced", "deleted"] as const)(
+    "loses the lease with reason %s",
+    async (reason) => {
+      const bench = await held((coordinator) => {
+        coordinator.answers.renew = () => problemOf("lost", { reason });
+      });
+      await bench.clock.advance(5000);
+      expect(bench.holding.view()).toMatchObject({ state: "lost", reason });
+      expect(reasonOf(bench.holding.lost)).toBe(reason);
+      expect(await bench.holding.release()).toEqual({ kind: "gone", reason });
+      expect(bench.coordinator.count("release")).toBe(0);
+    },
+  );
 });
 
 describe("a suspended process", () => {

@@ -264,7 +264,7 @@ const start = (
     subscribe: right.subscribe,
     letGo() {
       stop();
-      right.step({ kind: "doubt" }, { ...right.notes(), trouble: "it is not renewed any more" });
+      right.step({ kind: "doubt" }, { ...right.notes(), trouble: "the lease is no longer being renewed" });
     },
     release,
   };
@@ -282,7 +282,7 @@ const inTime = <T>(
     const cancel = clock.timer(lateMs, () => {
       resolve({
         kind: "silent",
-        message: `the coordinator did not answer within ${lateMs} ms`,
+        message: `the coordinator did not respond within ${lateMs} ms`,
         lasting: false,
       });
       settle = late;

@@ -21,7 +21,7 @@ export class HoldLost extends FencelineError {
   readonly resource: string;
   readonly reason: LossReason;
   constructor(resource: string, reason: LossReason, options?: ErrorOptions) {
-    super(`the right to ${resource} is lost: ${reason}`, options);
+    super(`the lease on ${resource} was lost: ${reason}`, options);
     this.name = "HoldLost";
     this.resource = resource;
     this.reason = reason;
@@ -107,7 +107,7 @@ export const makeRight = ({ resource, first, clock, log, logFields }: RightDeps)
         listener(view);
       } catch (error) {
         const failed = errorOf(error);
-        log.error({ resource, error: failed }, "a listener of a hold failed");
+        log.error({ resource, error: failed }, "lease state listener failed");
       }
     }
   };

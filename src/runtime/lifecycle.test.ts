@@ -51,7 +51,7 @@ describe("shutdown", () => {
     await clock.advance(1);
     expect(seen).toEqual(["aborted", "next"]);
     expect(exits).toEqual([0]);
-    expect(lines.join("")).toContain("shutdown step exceeded its bound");
+    expect(lines.join("")).toContain("shutdown step timed out");
   });
 
   it("continues after a step fails", async () => {

@@ -57,7 +57,7 @@ export const makeLifecycle = ({ clock, log, process, exitCode }: LifecycleDeps):
     const bound = new AbortController();
     const exceeded = Promise.withResolvers<void>();
     const cancel = clock.timer(boundMs, () => {
-      log.warn({ step: name, boundMs }, "shutdown step exceeded its bound");
+      log.warn({ step: name, boundMs }, "shutdown step timed out");
       bound.abort(new Error(`shutdown step ${name} exceeded ${boundMs} ms`));
       exceeded.resolve();
     });
@@ -73,7 +73,7 @@ export const makeLifecycle = ({ clock, log, process, exitCode }: LifecycleDeps):
   };
 
   const end = async (code: number): Promise<void> => {
-    stopping.abort(new Error("the process is ending"));
+    stopping.abort(new Error("the process is shutting down"));
     for (const step of steps) await run(step);
     process.exit(code);
   };
@@ -82,7 +82,7 @@ export const makeLifecycle = ({ clock, log, process, exitCode }: LifecycleDeps):
 
   const onSignal = (signal: "SIGTERM" | "SIGINT") => () => {
     if (ending) {
-      log.warn({ signal }, "second signal: ending at once");
+      log.warn({ signal }, "second signal: exiting immediately");
       process.exit(exitCodeOf(signal));
       return;
     }
@@ -94,7 +94,7 @@ export const makeLifecycle = ({ clock, log, process, exitCode }: LifecycleDeps):
 
   // The state is unknown after an uncaught error. Exiting immediately lets another process take over sooner.
   const fatal = (error: unknown): void => {
-    log.error({ error: errorOf(error) }, "uncaught error: ending");
+    log.error({ error: errorOf(error) }, "uncaught error: exiting");
     process.exit(1);
   };
   process.on("uncaughtException", fatal);

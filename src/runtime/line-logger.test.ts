@@ -15,12 +15,9 @@ describe("the line logger", () => {
     };
     makeLineLogger({ level: "info", clock: makeFakeClock(), write: (line) => own.push(line) }).warn(
       fields,
-      "the right is lost",
+      "lease lost",
     );
-    makeLogger({ level: "info", sink: { write: (line) => library.push(line) } }).warn(
-      fields,
-      "the right is lost",
-    );
+    makeLogger({ level: "info", sink: { write: (line) => library.push(line) } }).warn(fields, "lease lost");
     const [mine, theirs] = [own, library].map(([line = "{}"]) => JSON.parse(line) as Record<string, unknown>);
     expect({ ...mine, time: "" }).toEqual({ ...theirs, time: "" });
     expect(mine?.["time"]).toMatch(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+Z$/);

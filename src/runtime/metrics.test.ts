@@ -33,6 +33,7 @@ const names = [
   "task_refusals_total",
   "task_results_total",
   "tasks",
+  "tasks_stalled",
   "token_gaps_total",
   "tokens_reserved_total",
   "unmet_conditions",

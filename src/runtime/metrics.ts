@@ -126,7 +126,7 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
     ),
     acquireWaiters: new Gauge({
       name: prefixed("acquire_waiters"),
-      help: "Attempts that wait on this replica.",
+      help: "Attempts waiting on this replica.",
       registers: to,
     }),
     renewTotal: counter(to, "renew_total", "Renew requests by outcome.", { outcome: outcomes.renew }),
@@ -151,17 +151,22 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
       "Time since the last renewal, at each renewal: how close holders come to their deadline.",
       leaseSeconds,
     ),
-    holdDuration: histogram(to, "hold_duration_seconds", "Time from a grant to its end.", holdSeconds),
+    holdDuration: histogram(
+      to,
+      "hold_duration_seconds",
+      "Time from a grant until the lease is released or expires.",
+      holdSeconds,
+    ),
     ownershipTransfersTotal: counter(
       to,
       "ownership_transfers_total",
-      "Grants that followed another attempt's, by how that one ended.",
+      "Ownership transfers, by how the previous lease ended.",
       { reason: transferReasons },
     ),
     handoverDuration: histogram(
       to,
       "handover_duration_seconds",
-      "Time from the moment a resource could be taken to the next grant.",
+      "Time from a resource becoming available to the next grant.",
       fast,
     ),
     staleRejectionsTotal: counter(
@@ -190,7 +195,7 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
     boundaryMarkRegressionsTotal: counter(
       to,
       "boundary_mark_regressions_total",
-      "Boundaries whose mark was found below a granted token.",
+      "Boundaries whose high-water mark was found below a granted token.",
     ),
     resources: new Gauge({
       name: prefixed("resources"),
@@ -205,7 +210,7 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
     }),
     unmetConditions: new Gauge({
       name: prefixed("unmet_conditions"),
-      help: "Conditions of FencedResources that do not hold, and why. Each replica counts all of them.",
+      help: "FencedResource conditions with status False, by type and reason. Each replica counts all of them.",
       labelNames: ["type", "reason"] as const,
       registers: to,
       collect() {
@@ -269,20 +274,20 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
       {},
       ["verb", "resource", "code"],
     ),
-    watchRestartsTotal: counter(to, "watch_restarts_total", "Watches that were opened again."),
+    watchRestartsTotal: counter(to, "watch_restarts_total", "Watch restarts."),
     leader: new Gauge({
       name: prefixed("leader"),
       help: "1 while this replica is the leader, otherwise 0.",
       registers: to,
     }),
     queues: makeQueueMetrics(to),
-    reconcileDuration: histogram(to, "reconcile_duration_seconds", "Time of one reconcile.", fast),
-    webhookDuration: histogram(to, "webhook_duration_seconds", "Time to decide on one pod.", fast),
+    reconcileDuration: histogram(to, "reconcile_duration_seconds", "Duration of one reconcile.", fast),
+    webhookDuration: histogram(to, "webhook_duration_seconds", "Latency of pod admission requests.", fast),
     /** Only with `perResource`. Remove the series of a resource that is gone. */
     resourceToken: perResource
       ? new Gauge({
           name: prefixed("resource_token"),
-          help: "Tokens of a resource: highest granted, the boundary's mark, the sequence's ceiling.",
+          help: "Tokens of a resource: highest granted, high-water mark and sequence ceiling.",
           labelNames: ["resource", "kind"] as const,
           registers: to,
         })

@@ -37,7 +37,8 @@ export const formatMicroTime = (time: WallTime): string => {
   const fraction = ((time % second) + second) % second;
   const date = new Date(Number((time - fraction) / microsecondsPerMs));
   const year = date.getUTCFullYear();
-  if (!(year >= 0 && year <= 9999)) throw new RangeError(`a MicroTime has no place for the year ${year}`);
+  if (!(year >= 0 && year <= 9999))
+    throw new RangeError(`cannot format a MicroTime: year ${year} is outside 0 to 9999`);
   const day = [year, date.getUTCMonth() + 1, date.getUTCDate()].map((part, at) => digits(part, at ? 2 : 4));
   const clock = [date.getUTCHours(), date.getUTCMinutes(), date.getUTCSeconds()].map((part) =>
     digits(part, 2),

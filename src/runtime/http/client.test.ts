@@ -162,7 +162,7 @@ describe("the JSON client", () => {
     const late = failure(client.send({ ...get, timeoutMs: 300 }));
     await expect.poll(() => clock.pending()).toBe(1);
     await clock.advance(300);
-    expect((await late).message).toContain("no answer within 300 ms");
+    expect((await late).message).toContain("no response within 300 ms");
 
     const told = new AbortController();
     const aborted = failure(client.send(get, told.signal));
@@ -174,14 +174,14 @@ describe("the JSON client", () => {
 
   it.each([
     [
-      "breaks off",
+      "is truncated",
       (response: Parameters<RequestListener>[1]) => {
         response.writeHead(200, { "Content-Length": "100" });
         response.write("{");
         setImmediate(() => response.destroy());
       },
     ],
-    ["is no JSON", (response: Parameters<RequestListener>[1]) => void response.end("<html>")],
+    ["is not JSON", (response: Parameters<RequestListener>[1]) => void response.end("<html>")],
     [
       "is far too large",
       (response: Parameters<RequestListener>[1]) => void response.end(`"${"x".repeat(2 ** 21)}"`),

@@ -99,7 +99,7 @@ const exchange = (
     reject(new NoAnswer(`${where}: ${message}`, { cause }));
     request.destroy();
   };
-  const cancelTimer = clock.timer(timeoutMs, () => fail(`no answer within ${timeoutMs} ms`));
+  const cancelTimer = clock.timer(timeoutMs, () => fail(`no response within ${timeoutMs} ms`));
   const abort = (): void => fail("aborted", signal?.reason);
   signal?.addEventListener("abort", abort, { once: true });
   const finish = (): void => {
@@ -113,19 +113,19 @@ const exchange = (
     response.setEncoding("utf8");
     response.on("data", (part: string) => {
       text += part;
-      if (text.length > largestAnswer) fail(`the answer is longer than ${largestAnswer} characters`);
+      if (text.length > largestAnswer) fail(`the response is longer than ${largestAnswer} characters`);
     });
-    response.on("aborted", () => fail("the answer broke off"));
+    response.on("aborted", () => fail("the response was truncated"));
     response.on("error", (error) => fail(error.message, error));
     response.on("end", () => {
-      if (!response.complete) return fail("the answer broke off");
+      if (!response.complete) return fail("the response was truncated");
       try {
         const headers: Record<string, string> = {};
         for (const [name, value] of Object.entries(response.headers))
           headers[name] = Array.isArray(value) ? value.join(", ") : (value ?? "");
         resolve({ status: response.statusCode ?? 0, headers, body: text ? JSON.parse(text) : undefined });
       } catch (error) {
-        fail(`status ${response.statusCode} with a body that is no JSON: is this the coordinator?`, error);
+        fail(`status ${response.statusCode} with a body that is not JSON: is this the coordinator?`, error);
       }
     });
   });

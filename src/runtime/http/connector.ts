@@ -71,7 +71,7 @@ export const followCredentials = (options: CredentialOptions): CredentialSource 
     const ca = readCa();
     const bearer = await readBearer();
     if (bearer !== undefined && !bearerPattern.test(bearer))
-      throw new NoAnswer(`${bearerFile ?? "the credential"} holds no bearer token`);
+      throw new NoAnswer(`${bearerFile ?? "the credential"} does not contain a valid bearer token`);
     return { ca, bearer };
   };
 };
@@ -81,7 +81,7 @@ export const makeConnector = (
   credentials: CredentialSource,
 ): Connector => {
   const base = new URL(server);
-  if (base.protocol !== "https:") throw new Error(`${server} is no https:// address`);
+  if (base.protocol !== "https:") throw new Error(`${server} is not an https:// URL`);
   let agent: { ca: string | undefined; pool: Agent } | undefined;
 
   /** Replaces the pool when the CA changes, closing connections that were verified with the old one. */

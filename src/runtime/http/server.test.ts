@@ -175,7 +175,7 @@ describe("the HTTPS server", () => {
       `"${"x".repeat(2000)}"`,
       "payload_too_large",
     ],
-    ["a body that is no JSON", { "content-type": "application/json" }, "{", "invalid_request"],
+    ["a body that is not JSON", { "content-type": "application/json" }, "{", "invalid_request"],
     ["an empty body", { "content-type": "application/json" }, "", "invalid_request"],
     ["a wrong content type", { "content-type": "text/xml" }, "<a/>", "invalid_request"],
     [
@@ -248,7 +248,7 @@ describe("the HTTPS server", () => {
     socket.write(`POST /echo HTTP/1.1\r\nHost: x\r\n${type}\r\nContent-Length: 9\r\n\r\n{`);
     await begun;
     socket.destroy();
-    await expect.poll(() => lines.join("")).toContain("went away in the middle of its request");
+    await expect.poll(() => lines.join("")).toContain("disconnected during its request");
     expect(lines.join("")).not.toContain('"level":"error"');
   });
 
@@ -322,7 +322,7 @@ describe("the serving certificate", () => {
 
   it("is rejected with both file names if the key does not match", async () => {
     await writeFile(file("tls.key"), makeCertificate({ commonName: "other" }).key);
-    await expect(serve()).rejects.toThrow(/tls\.crt and .*tls\.key are no certificate and key that fit/);
+    await expect(serve()).rejects.toThrow(/tls\.crt and .*tls\.key are not a matching certificate and key/);
   });
 
   it("is rejected with the file name if a file is missing", async () => {

@@ -72,7 +72,9 @@ const problemOf = (error: unknown, limits: Limits): Problem | undefined => {
       return problem("invalid_request", "the body is empty: send a JSON object", { field: "body" });
     case "FST_ERR_CTP_INVALID_JSON_BODY":
     case "FST_ERR_CTP_INVALID_CONTENT_LENGTH":
-      return problem("invalid_request", "the body is not JSON as its headers say", { field: "body" });
+      return problem("invalid_request", "the body is not valid JSON or does not match Content-Length", {
+        field: "body",
+      });
     case "FST_ERR_BAD_URL":
     case "FST_ERR_MAX_PARAM_LENGTH":
       return problem("invalid_request", "the path is malformed");
@@ -110,9 +112,12 @@ export const toProblem = (
   const known = problemOf(error, limits);
   if (known) return known;
   const seen = { error: errorOf(error), traceId: request.id };
-  if (brokenOff(request)) log.debug(seen, "the caller went away in the middle of its request");
+  if (brokenOff(request)) log.debug(seen, "client disconnected during its request");
   else log.error(seen, "request failed unexpectedly");
-  return problem("outcome_unknown", `unexpected failure, trace ${request.id}: ask again, or see the log`);
+  return problem(
+    "outcome_unknown",
+    `unexpected failure, trace ${request.id}: retry, or check the server log`,
+  );
 };
 
 /** 128 bits in hexadecimal: the caller's trace (W3C Trace Context), or a new one. Becomes `request.id`. */
@@ -136,7 +141,7 @@ const refuseConnection =
     const body =
       error.code === "HPE_HEADER_OVERFLOW"
         ? problem("payload_too_large", `the headers are larger than ${limits.headers} bytes: send less`)
-        : problem("invalid_request", "this is no whole HTTP/1.1 request");
+        : problem("invalid_request", "malformed or incomplete HTTP/1.1 request");
     const text = sdkError(body).body;
     socket.end(
       `HTTP/1.1 ${body.status} ${STATUS_CODES[body.status]}\r\nContent-Type: ${problemType}\r\n` +
@@ -186,7 +191,7 @@ const refuseFloods = <Server extends HttpServer | HttpsServer>(app: FastifyInsta
       new ProblemError(
         problem(
           "overloaded",
-          `more than ${openEach} requests on one connection: wait for answers before you send more`,
+          `more than ${openEach} requests on one connection: wait for responses before sending more`,
         ),
       ),
     );
@@ -338,7 +343,9 @@ export const listen = async (app: HttpsApp | HttpApp, host: string, port: number
     });
   } catch (error) {
     const taken = error instanceof Error && "code" in error && error.code === "EADDRINUSE";
-    const why = taken ? "another process has this port: end it, or name another port" : messageOf(error);
+    const why = taken
+      ? "address already in use (EADDRINUSE): stop the other process or choose another port"
+      : messageOf(error);
     throw new Error(`cannot listen on ${host.includes(":") ? `[${host}]` : host}:${port}: ${why}`, {
       cause: error,
     });
@@ -351,7 +358,7 @@ export const listen = async (app: HttpsApp | HttpApp, host: string, port: number
 export const goneSignal = ({ raw }: FastifyReply): AbortSignal => {
   const gone = new AbortController();
   raw.once("close", () => {
-    if (!raw.writableEnded) gone.abort(new Error("the caller went away"));
+    if (!raw.writableEnded) gone.abort(new Error("the client disconnected"));
   });
   return gone.signal;
 };

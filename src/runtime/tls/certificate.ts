@@ -44,7 +44,7 @@ export const readKeyPair = async (source: CertificateSource): Promise<KeyPair> =
   try {
     createSecureContext(pair);
   } catch (error) {
-    throw new Error(`${source.name} are no certificate and key that fit: ${messageOf(error)}`, {
+    throw new Error(`${source.name} are not a matching certificate and key: ${messageOf(error)}`, {
       cause: error,
     });
   }
@@ -77,7 +77,7 @@ export const followKeyPair = async (
     } catch (error) {
       if (complaint === messageOf(error)) continue;
       complaint = messageOf(error);
-      deps.log.error({ error: complaint }, "new certificate is damaged: the old one stays in use");
+      deps.log.error({ error: complaint }, "new certificate is invalid: the old one stays in use");
     }
   }
 };

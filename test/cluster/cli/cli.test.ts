@@ -130,7 +130,7 @@ describe("two that fight for one resource", () => {
     await first.says("works with");
     const second = await exec(namespace, "bob", worker, ["--no-wait"]);
     expect(await second.ended).toBe(121);
-    expect(second.stderr()).toMatch(/alice \(token \d+\) has it since/);
+    expect(second.stderr()).toMatch(/alice \(token \d+\) holds the lease since/);
   });
 
   it("one that was taken away by force stops, and the reason is on record", async () => {
@@ -154,7 +154,7 @@ describe("two that fight for one resource", () => {
       .toContain("force-released from alice (token ");
     expect(await first.ended).toBe(122);
     expect(first.stderr()).toContain(
-      `lost (taken away by system:serviceaccount:${namespace}:operator: maintenance): stopping the command`,
+      `lost (force-released by system:serviceaccount:${namespace}:operator: maintenance): stopping the command`,
     );
     const described = await cli(["describe", `${namespace}/orders`, ...onCluster()]);
     expect(described.stdout).toMatch(/Force-released: .*maintenance/);

@@ -102,7 +102,10 @@ it("an attempt begins when the end of the one before is on record: all of the wo
   const second = heldBy(await bob.acquire(resource));
   expect(await bob.post(`${path}/begin`, second)).toMatchObject({
     status: 503,
-    body: { code: "outcome_unknown", detail: `nobody knows yet how ${first.attempt} ended: ask again` },
+    body: {
+      code: "outcome_unknown",
+      detail: `the outcome of attempt ${first.attempt} is not known yet: retry`,
+    },
   });
   expect(await alice.post(`${path}/end`, { ...first, outcome: "Moved" })).toMatchObject({ status: 200 });
   expect(await bob.post(`${path}/begin`, second)).toMatchObject({ status: 200 });

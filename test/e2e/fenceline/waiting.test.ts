@@ -36,7 +36,7 @@ describe.concurrent("a pod that waits", () => {
     expect(await shop.writes("first")).toBe("1");
     await shop.job("second", { steps: 3 });
     const holder = (await shop.pod("first")).metadata.name;
-    const why = new RegExp(`${holder} \\(token 1\\) has it since 20`);
+    const why = new RegExp(`${holder} \\(token 1\\) holds the lease since 20`);
     await expect.poll(() => shop.log("second", agent).catch(() => ""), slowly).toMatch(why);
     await expect
       .poll(async () => notes(await eventsOf(shop, "second"), { reason: "Waiting" }), slowly)

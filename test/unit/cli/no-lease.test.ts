@@ -74,7 +74,7 @@ describe("exec with an unreachable coordinator", { timeout }, () => {
     expect(run.code).toBe(123);
     expect(lines(run.stderr)).toEqual([
       expect.stringMatching(
-        /^fenceline: shop\/orders: the coordinator cannot be reached: 127\.0\.0\.1:\d+: its certificate .*fenceline-ca/,
+        /^fenceline: shop\/orders: the coordinator cannot be reached: 127\.0\.0\.1:\d+: certificate signed by an unknown authority: .*fenceline-ca/,
       ),
     ]);
   });
@@ -94,7 +94,7 @@ describe("exec with an unreachable coordinator", { timeout }, () => {
     const run = await exec();
     expect(run.code).toBe(123);
     expect(lines(run.stderr)).toEqual([
-      expect.stringContaining("not the coordinator's: check the server's address"),
+      expect.stringContaining("not from the coordinator: check the server's address"),
     ]);
   });
 

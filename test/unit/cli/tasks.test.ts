@@ -72,7 +72,7 @@ describe("exec --task", { timeout }, () => {
     expect(await third.ended).toBe(124);
     expect(third.stdout()).toBe("");
     expect(third.stderr()).toContain(
-      "shop/import: cannot begin a task attempt: shop/import has ended (Succeeded: Completed): fenceline tasks retry shop/import begins it anew (task_ended)\n",
+      "shop/import: cannot begin a task attempt: shop/import has ended (Succeeded: Completed): to restart it, run fenceline tasks retry shop/import (task_ended)\n",
     );
     expect(third.stderr()).toContain("released token 3\n");
   });
@@ -120,7 +120,7 @@ describe("exec --task", { timeout }, () => {
     await tasks("cancel", "shop/cancelled", "--reason", "wrong file");
     expect(await run.ended).toBe(122);
     expect(run.stderr()).toMatch(
-      /lost \(taken away by the task shop\/cancelled: cancelled by \S+: wrong file\): stopping the command/,
+      /lost \(force-released by the task shop\/cancelled: cancelled by \S+: wrong file\): stopping the command/,
     );
   });
 

@@ -145,7 +145,7 @@ it("says in one line that its port is taken", { timeout }, async () => {
   const run = fenceline(["dev", "--port", String(port)], env);
   expect(await run.ended).toBe(1);
   expect(run.stderr()).toBe(
-    `fenceline: cannot listen on 127.0.0.1:${port}: another process has this port: end it, or name another port\n`,
+    `fenceline: cannot listen on 127.0.0.1:${port}: address already in use (EADDRINUSE): stop the other process or choose another port\n`,
   );
   expect(existsSync(path.join(home, ".fenceline"))).toBe(false);
   other.close();

@@ -103,11 +103,13 @@ test("whom nobody heard of after he gave the resource back: somebody must look, 
   await say("silent", "begin", first, { working: true });
   await caller.release("shop/silent", first);
   const next = await acquire("silent", "bob");
-  expect(await say("silent", "begin", next)).toMatchObject(refused("outcome_unknown", "ask again"));
+  expect(await say("silent", "begin", next)).toMatchObject(
+    refused("outcome_unknown", "not known yet: retry"),
+  );
   for (const ms of [15_000, 11_000]) await dev.advance(ms);
   await expect
     .poll(() => say("silent", "begin", next))
-    .toMatchObject(refused("task_ended", "nobody knows what became of some work of shop/silent (EndUnseen)"));
+    .toMatchObject(refused("task_ended", "shop/silent has work with an unknown outcome (EndUnseen)"));
 });
 
 test("an attempt that was cancelled ends nothing that was begun anew", async () => {
@@ -130,7 +132,7 @@ test("over its time, or cancelled, and without a Job: it loses the resource, and
   await dev.advance(4000);
   const lost = (why: string) => ({
     status: 409,
-    body: { code: "lost", reason: "forced", detail: `taken away by the task shop/slow: ${why}` },
+    body: { code: "lost", reason: "forced", detail: `force-released by the task shop/slow: ${why}` },
   });
   await expect.poll(() => caller.renew("shop/slow", alice)).toMatchObject(lost("DeadlineExceeded"));
   await dev.advance(15_000);
