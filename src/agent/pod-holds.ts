@@ -33,19 +33,19 @@ export interface HoldFailure {
 
 export interface PodHolds {
   readonly holds: readonly ResourceHold[];
-  /** Takes up what was left by an agent before this one, and begins to ask. Throws where nothing can be kept. */
+  /** Restores a previous agent's state and starts acquiring. Throws if the state cannot be saved. */
   start(): void;
-  /** Resolves when the kubelet may go on to the next container; with false where `signal` or the agent's end came first. */
+  /** Resolves when the kubelet may start the next container; with false if aborted or stopping. */
   startable(signal: AbortSignal): Promise<boolean>;
-  /** What is lost for good, so that the app has to end; undefined: nothing. */
+  /** Why the application must stop, if it must. */
   fault(): string | undefined;
-  /** For how long the app has gone on since a right of it was lost; 0 where none is. Milliseconds. */
+  /** Milliseconds since a lease was lost; 0 if none is. */
   workAfterLossMs(): number;
-  /** A container of the app has started; its second start begins a new attempt where a right is over. */
+  /** The postStart hook. A restart begins a new attempt if a lease has ended. */
   started(container: string): void;
-  /** Resolves when all is held, or with what is in the way; undefined when `signal` was aborted before. */
+  /** Resolves when every lease is held or acquisition has failed; with undefined if aborted. */
   gate(signal: AbortSignal): Promise<"open" | HoldFailure | undefined>;
-  /** The app has ended: gives everything back, each in one request of at most 2 s. */
+  /** Releases every lease, each with one request of at most 2 s. */
   end(): Promise<void>;
 }
 
@@ -60,7 +60,7 @@ export interface PodHoldsDeps extends PodWatchDeps {
   onLoss: LossAction;
 }
 
-/** More containers than a pod has: anybody who reaches the agent may name one, and the oldest are forgotten. */
+/** Bounds memory: any client that reaches the agent can invent container names. */
 const mostContainers = 256;
 
 /** With `Fail` and `Skip`: how long to wait for a coordinator that does not answer, in milliseconds. */
@@ -82,7 +82,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   let decided = Promise.withResolvers<void>();
   /** All holds are being changed together: what they report meanwhile is ignored. */
   let changing = false;
-  /** Since when a right of the app is lost. */
+  /** When a lease was lost. */
   let lostAt: MonoTime | undefined;
   /** Set while the pod's state is being watched after a loss or release. */
   let watch: { finished: boolean; stop: AbortController } | undefined;
@@ -161,7 +161,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     await giveAllBack();
   };
 
-  /** Asks until this right is held; what is in the way if that may end. */
+  /** Retries until the lease is held, or returns why the wait ended without it. */
   const askFor = async (
     hold: ResourceHold,
     until: MonoTime | undefined,
@@ -217,7 +217,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     decide("complete");
   };
 
-  /** A new round. `anew`: with new attempts for all; what the old ones held is given back first. */
+  /** Starts a round. `anew` releases every lease first and uses new attempts. */
   const begin = (anew: boolean): void => {
     round.abort();
     round = new AbortController();

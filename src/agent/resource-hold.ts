@@ -24,7 +24,7 @@ export interface ResourceHoldDeps {
   files: AppFiles;
   random: Random;
   log: Logger;
-  /** What people see as the holder's name. */
+  /** The holder's display name. */
   label: string | undefined;
 }
 
@@ -36,20 +36,20 @@ export interface ResourceHold {
   view(): HoldView;
   /** The attempt and its token, while it has one. */
   held(): HeldBody | undefined;
-  /** Whether the app said that its work with this resource is over. */
+  /** Whether the application released the lease itself. */
   finished(): boolean;
   subscribe(listener: (view: HoldView) => void): () => void;
-  /** Takes up what an agent before this one left. To be called once, first. */
+  /** Restores a previous agent's state. Call it once, before any other method. */
   restore(): void;
-  /** Asks for the right, with a new attempt or the one that was left unanswered; resolves when the wait is over. */
+  /** Acquires with a new attempt, or with the one that got no response. Resolves when the wait ends. */
   acquire(options: { waitMs?: number; contactMs?: number }, signal: AbortSignal): Promise<WaitEnd>;
-  /** Says why the next try has to wait. */
+  /** Records why the next request is delayed. */
   trouble(text: string): void;
-  /** Ends the attempt and gives it back; shown as `next` from now on, unless it is lost and over for good. */
+  /** Releases the lease. The state becomes `next`, except that `released` does not replace `lost`. */
   giveBack(next: "waiting" | "released"): Promise<ReleaseEnd>;
-  /** As {@link giveBack}, by the app's own word. */
+  /** Releases at the application's request. */
   finish(): Promise<ReleaseEnd>;
-  /** Renews no more: the right runs out by its own term. */
+  /** Stops renewing, so that the lease expires. */
   letGo(): void;
   /** Forgets an attempt that is over. */
   forget(): void;
@@ -272,7 +272,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
   };
 };
 
-/** A right as the API and `holding.json` show it. */
+/** The holding object of the HTTP API and `holding.json`. */
 export const holdingOf = (resource: string, seen: HoldView, moments: Moments) => ({
   resource,
   state: seen.state,

@@ -94,7 +94,7 @@ it("keeps the lease while a sidecar drains, and reports that state only to the p
   const pod = await podOf(resource, "draining", { initContainers });
   const user = makeCaller({
     ...controller,
-    bearer: await workerToken(cluster, resource.split("/")[0] ?? "", "worker"),
+    bearer: await cluster.token({ namespace: resource.split("/")[0] ?? "", sa: "worker", audience }),
   });
   await pod.renew(resource, heldBy(await pod.acquire(resource)));
   const reportProxy = (status: object) =>
