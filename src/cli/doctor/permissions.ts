@@ -31,8 +31,8 @@ export const servedRights = rightsOf([
   ["events.k8s.io", ["events"], ["create", "patch"]],
   ["", ["limitranges"], ["list", "watch"]],
   ["", ["pods"], ["get", "list", "watch"]],
-  ["", ["configmaps"], ["get", "list", "watch", "patch"], authorityMap],
   ["batch", ["jobs"], ["get", "list", "watch", "create", "patch", "delete"]],
+  ["", ["configmaps"], ["get", "list", "watch", "patch"], authorityMap],
   ["", ["configmaps"], ["create"]],
 ]);
 
