@@ -27,25 +27,25 @@ spec:
         - name: Resource
           type: string
           jsonPath: .spec.resource
-          description: Whose sequence it is.
+          description: Resource that the sequence belongs to.
         - name: Ceiling
           type: string
           jsonPath: .status.ceiling
-          description: No token was ever above it.
+          description: Upper bound of all issued tokens.
         - name: Sealed
           type: boolean
           jsonPath: .status.sealed
-          description: Nothing is reserved from it.
+          description: Whether reservations are disabled.
       schema:
         openAPIV3Schema:
           type: object
-          description: The sequence of fencing tokens of one FencedResource. It outlives resource, Lease and namespace, so that tokens never go back.
+          description: The sequence of fencing tokens of one FencedResource. It outlives the resource, its Lease and its namespace, so that tokens never decrease.
           required:
             - spec
           properties:
             apiVersion:
               type: string
-              description: "Version of this shape: fenceline.dev/v1alpha1."
+              description: "API version: fenceline.dev/v1alpha1."
             kind:
               type: string
               description: Always FencedSequence.
@@ -61,7 +61,7 @@ spec:
                   description: "The resource, as namespace/name: up to 317 characters. The object's name is a hash of it."
               required:
                 - resource
-              description: Which resource this is the sequence of. Cannot be changed.
+              description: The resource that this sequence belongs to. Immutable.
               x-kubernetes-validations:
                 - rule: self == oldSelf
                   message: "cannot be changed: each resource has a sequence of its own"
@@ -71,50 +71,50 @@ spec:
                 base:
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "Ceiling at which the sequence was opened; above it, tokens may have been handed out: a decimal string."
+                  description: "Initial ceiling of the sequence: a decimal string. Tokens above it may have been issued."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                 ceiling:
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "No token above this one was ever handed out: a decimal string. It never falls."
+                  description: "Upper bound of all issued tokens: a decimal string. It never decreases."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                     - rule: size(self) > size(oldSelf) || (size(self) == size(oldSelf) && self >= oldSelf)
-                      message: "may not fall: tokens above it may have been handed out"
-                      messageExpression: "'may not fall from ' + oldSelf + ' to ' + self + ': tokens above it may have been handed out'"
+                      message: "cannot decrease: tokens above it may have been issued"
+                      messageExpression: "'cannot decrease from ' + oldSelf + ' to ' + self + ': tokens above it may have been issued'"
                 uid:
                   type: string
                   minLength: 1
                   maxLength: 64
-                  description: "metadata.uid of the object for which this was written: 1 to 64 characters. Another one marks a copy, which counts as empty and gone back in time."
+                  description: "metadata.uid of the object that this status was written for: 1 to 64 characters. A mismatch identifies a copy, which is treated as empty and rolled back."
                 issuer:
                   type: string
                   minLength: 1
                   maxLength: 253
-                  description: "Identity of the cluster that issues from it: 1 to 253 characters. Another one is refused."
+                  description: "Identity of the cluster that issues the tokens: 1 to 253 characters. Other clusters are rejected."
                 sealed:
                   default: false
-                  description: "true: nothing is reserved from it any more, for the resource moved to another store. Default false."
+                  description: If true, the resource has moved to another store and no more tokens can be reserved here. Default false.
                   type: boolean
               required:
                 - base
                 - ceiling
                 - uid
                 - issuer
-              description: The numbers. Written by Fenceline alone.
+              description: State of the sequence. Written only by Fenceline.
               x-kubernetes-validations:
                 - rule: size(self.ceiling) > size(self.base) || (size(self.ceiling) == size(self.base) && self.ceiling >= self.base)
                   message: may not be below base
                   fieldPath: .ceiling
                 - rule: "!(self.sealed && oldSelf.sealed) || self.ceiling == oldSelf.ceiling"
-                  message: may not move while the sequence is sealed
+                  message: cannot change while the sequence is sealed
                   fieldPath: .ceiling
                 - rule: self.issuer == oldSelf.issuer || (self.ceiling != oldSelf.ceiling && (size(self.ceiling) > size(oldSelf.ceiling) || (size(self.ceiling) == size(oldSelf.ceiling) && self.ceiling >= oldSelf.ceiling)))
                   message: "may change only together with a higher ceiling: two clusters never issue the same token"
                   fieldPath: .issuer
           x-kubernetes-validations:
             - rule: "!has(oldSelf.status) || has(self.status)"
-              message: "status.ceiling may not vanish: tokens up to it may have been handed out"
+              message: "status.ceiling cannot be removed: tokens up to it may have been issued"

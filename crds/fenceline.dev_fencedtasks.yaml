@@ -27,38 +27,38 @@ spec:
         - name: State
           type: string
           jsonPath: .status.state
-          description: Where it stands.
+          description: State of the task.
         - name: Reason
           type: string
           jsonPath: .status.reason
-          description: Why.
+          description: Reason for the state.
         - name: Attempts
           type: integer
           jsonPath: .status.attemptsStarted
-          description: Attempts that were ever begun.
+          description: Total number of attempts started.
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
-          description: Since when it exists.
+          description: Time since creation.
         - name: Generation
           type: string
           jsonPath: .status.generation
-          description: Token of the attempt that counts.
+          description: Token of the current attempt.
           priority: 1
         - name: Attempt
           type: string
           jsonPath: .status.attemptId
-          description: The attempt that counts.
+          description: The current attempt.
           priority: 1
         - name: Owner
           type: string
           jsonPath: .status.ownerId
-          description: Who makes it.
+          description: Holder identity of the current attempt.
           priority: 1
         - name: Lease until at least
           type: string
           jsonPath: .status.leaseExpiresAt
-          description: "When its lease ends at the earliest: it is renewed without being written here."
+          description: Earliest lease expiry. Renewals do not update this field.
           priority: 1
       schema:
         openAPIV3Schema:
@@ -69,7 +69,7 @@ spec:
           properties:
             apiVersion:
               type: string
-              description: "Version of this shape: fenceline.dev/v1alpha1."
+              description: "API version: fenceline.dev/v1alpha1."
             kind:
               type: string
               description: Always FencedTask.
@@ -84,12 +84,12 @@ spec:
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                   description: "Name of the FencedResource, in the same namespace, that each attempt holds while it works: 1 to 253 characters. Required."
                 jobTemplate:
-                  description: "What is run, as in a CronJob: one Job for each attempt, with the agent injected. Left out: attempts come from outside, as Jobs of a CronJob that carry the label fenceline.dev/task, or fenceline exec --task."
+                  description: Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task or by fenceline exec --task.
                   x-kubernetes-preserve-unknown-fields: true
                   type: object
                 maxAttempts:
                   default: 3
-                  description: "Failures of the work after which the task has failed: 1 to 1000, default 3. An attempt that lost its node, pod or lease is no failure."
+                  description: "The task fails after this many failed attempts: 1 to 1000, default 3. Losing a node, pod or lease does not count as a failure."
                   type: integer
                   minimum: 1
                   maximum: 1000
@@ -122,34 +122,34 @@ spec:
                     - Retry
                     - Reconcile
                 activeDeadlineSeconds:
-                  description: "Seconds that an attempt may work before it is stopped and counts as failed: 1 to 2147483647. Default: no end."
+                  description: "Seconds that an attempt may run before it is stopped and counts as failed: 1 to 2147483647. Default: no limit."
                   type: integer
                   minimum: 1
                   maximum: 2147483647
                   format: int32
                 progressDeadlineSeconds:
-                  description: "Seconds that an attempt may work without a new checkpoint before it is stopped and counts as failed: 1 to 2147483647. Default: no end."
+                  description: "Seconds that an attempt may run without a new checkpoint before it is stopped and counts as failed: 1 to 2147483647. Default: no limit."
                   type: integer
                   minimum: 1
                   maximum: 2147483647
                   format: int32
                 resume:
                   default: FromCheckpoint
-                  description: "What the next attempt is given: the last checkpoint (FromCheckpoint, default) or nothing (FromStart)."
+                  description: "Where the next attempt starts: at the last checkpoint (FromCheckpoint, default) or at the beginning (FromStart)."
                   type: string
                   enum:
                     - FromCheckpoint
                     - FromStart
                 suspend:
                   default: false
-                  description: "true: no further attempt is begun; one that works goes on. Default false."
+                  description: Suspends new attempts. A running attempt continues. Default false.
                   type: boolean
               required:
                 - resource
               description: The work, and the resource that it needs.
               x-kubernetes-validations:
                 - rule: self.resource == oldSelf.resource
-                  message: "cannot be changed: make a new FencedTask for another resource"
+                  message: "cannot be changed: create a new FencedTask for another resource"
                   fieldPath: .resource
             status:
               type: object
@@ -163,38 +163,38 @@ spec:
                     - Succeeded
                     - Failed
                     - NeedsReconciliation
-                  description: Pending (the next attempt does not hold the resource yet), Leased, Running, Succeeded, Failed or NeedsReconciliation (somebody must look).
+                  description: Pending (the next attempt does not hold the resource yet), Leased, Running, Succeeded, Failed or NeedsReconciliation (an operator must resolve an unknown outcome).
                 reason:
                   type: string
-                  description: Why, as one word for programs.
+                  description: Machine-readable reason for the state.
                 generation:
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "Token of the attempt that counts: a decimal string. Older ones are refused."
+                  description: "Token of the current attempt: a decimal string. Updates with older tokens are rejected."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                 attemptId:
-                  description: The attempt that counts.
+                  description: The current attempt.
                   type: string
                 ownerId:
-                  description: "Who makes it: holderIdentity of the Lease."
+                  description: The Lease holderIdentity of the current attempt.
                   type: string
                 leaseExpiresAt:
                   type: string
-                  description: "When its lease ends at the earliest: RFC 3339. Written with each checkpoint, not with each renewal: fenceline tasks show reads the Lease itself."
+                  description: "Earliest expiry of the current attempt's lease: RFC 3339. Written with each checkpoint, not with each renewal: fenceline tasks show reads the Lease itself."
                   format: date-time
                 begunAfter:
                   default: "0"
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "Token of the last attempt before the task was last begun anew: a decimal string."
+                  description: "Token of the last attempt before the task was last restarted: a decimal string."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                 failures:
                   default: 0
-                  description: Attempts that failed, since then.
+                  description: Failed attempts since the task was last restarted.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
@@ -215,42 +215,42 @@ spec:
                     description: A decimal string.
                     x-kubernetes-validations:
                       - rule: size(self) < 19 || self <= '9223372036854775807'
-                        message: "tokens end at 9223372036854775807: give a smaller one"
+                        message: must not exceed the maximum token, 9223372036854775807
                 attemptsStarted:
                   default: 0
-                  description: Attempts that were ever begun.
+                  description: Total number of attempts started.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
                   format: int32
                 refusals:
                   default: 0
-                  description: "What attempts said when they did not count any more: refused, over all of them."
+                  description: Total number of rejected updates from superseded attempts.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
                   format: int32
                 checkpoint:
-                  description: How far the work has come. Given to the next attempt.
+                  description: The latest checkpoint, which is passed to the next attempt.
                   type: object
                   properties:
                     sequence:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Grows with each checkpoint: a decimal string."
+                      description: "Increases with each checkpoint: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     value:
                       type: string
-                      description: "What the work said of itself: up to 16384 bytes."
+                      description: "Progress data saved by the application: up to 16384 bytes."
                     token:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Token of the attempt that said it: a decimal string."
+                      description: "Token of the attempt that saved the checkpoint: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                   required:
                     - sequence
                     - value
@@ -266,30 +266,30 @@ spec:
                     properties:
                       attemptId:
                         type: string
-                        description: Name of its Job, or what its caller calls it.
+                        description: Name of the attempt's Job, or an ID chosen by the caller.
                       ownerId:
                         description: "holderIdentity of the Lease: pod:<uid>/<attempt> or user:<hash>/<attempt>."
                         type: string
                       ownerName:
-                        description: "What people call it: its label, else its pod."
+                        description: "Display name of the holder: its label, or else its pod name."
                         type: string
                       token:
                         type: string
                         pattern: ^(0|[1-9][0-9]{0,18})$
-                        description: "Its token: a decimal string. Absent until it holds the resource."
+                        description: "The attempt's token: a decimal string. Absent until it acquires the resource."
                         x-kubernetes-validations:
                           - rule: size(self) < 19 || self <= '9223372036854775807'
-                            message: "tokens end at 9223372036854775807: give a smaller one"
+                            message: must not exceed the maximum token, 9223372036854775807
                       start:
                         type: string
-                        description: "When it was begun: RFC 3339."
+                        description: "When the attempt started: RFC 3339."
                         format: date-time
                       end:
                         type: string
-                        description: "When its end was seen: RFC 3339."
+                        description: "When the attempt was observed to end: RFC 3339."
                         format: date-time
                       outcome:
-                        description: "Succeeded; Failed, which counts; Moved, which does not: it lost its node, pod or lease; or Unknown, where nobody saw how it ended."
+                        description: Succeeded, Failed (counts toward maxAttempts), Moved (lost its node, pod or lease; does not count) or Unknown (the outcome was not observed).
                         type: string
                         enum:
                           - Succeeded
@@ -297,28 +297,28 @@ spec:
                           - Moved
                           - Unknown
                       reason:
-                        description: Why it ended so, as one word for programs.
+                        description: Machine-readable reason for the outcome.
                         type: string
                       interruption:
                         description: "Set if the application exited 0 after it was told to stop: the cause, such as PodDeleted."
                         type: string
                       checks:
                         default: 0
-                        description: "What it said of the task and was found to hold the resource for: its begin, each checkpoint that was written, its own word on its end."
+                        description: "Updates from this attempt that passed the ownership check: its start, each stored checkpoint and its reported outcome."
                         type: integer
                         minimum: 0
                         maximum: 2147483647
                         format: int32
                       refusals:
                         default: 0
-                        description: "What it still said when it did not count any more: refused."
+                        description: Updates from this attempt that were rejected after it was superseded.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
                         format: int32
                       openEffects:
                         default: 0
-                        description: Effects outside of which nobody knew what became when it ended.
+                        description: Side effects with an unknown outcome when the attempt ended.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -328,7 +328,7 @@ spec:
                       - start
                     description: One attempt.
                 decision:
-                  description: What an operator decided last.
+                  description: The most recent operator decision.
                   type: object
                   properties:
                     action:
@@ -337,32 +337,32 @@ spec:
                         - cancel
                         - retry
                         - reconcile
-                      description: What was decided.
+                      description: The operator's action.
                     by:
                       type: string
-                      description: Who decided it.
+                      description: User who made the decision.
                     reason:
                       type: string
-                      description: Why.
+                      description: Reason that the user gave.
                     time:
                       type: string
-                      description: "When: RFC 3339."
+                      description: "Time of the decision: RFC 3339."
                       format: date-time
                     generation:
                       default: "0"
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Token of the attempt that counted until then: a decimal string. It does not count any more."
+                      description: "Token of the attempt that the decision superseded: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                   required:
                     - action
                     - by
                     - reason
                     - time
                 conditions:
-                  description: "Statements about the task: up to 16, one of each type."
+                  description: "Conditions of the task: up to 16, one of each type."
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys:
                     - type
@@ -374,7 +374,7 @@ spec:
                       type:
                         type: string
                         maxLength: 316
-                        description: "What is stated: Complete, Failed or NeedsReconciliation."
+                        description: "Condition type: Complete, Failed or NeedsReconciliation."
                       status:
                         type: string
                         enum:
@@ -383,7 +383,7 @@ spec:
                           - Unknown
                         description: True, False or Unknown.
                       observedGeneration:
-                        description: metadata.generation that this was judged by.
+                        description: metadata.generation that the condition is based on.
                         format: int64
                         type: integer
                       lastTransitionTime:
@@ -394,23 +394,23 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 1024
-                        description: "Why, as one word for programs: 1 to 1024 characters."
+                        description: "Machine-readable reason: 1 to 1024 characters."
                       message:
                         type: string
                         maxLength: 32768
-                        description: "Why, for people, and what to do: up to 32768 characters."
+                        description: "Human-readable cause and fix: up to 32768 characters."
                     required:
                       - type
                       - status
                       - lastTransitionTime
                       - reason
                       - message
-                    description: One statement about the resource.
+                    description: A status condition.
               required:
                 - state
                 - reason
                 - generation
-              description: Where the task stands. Written by Fenceline alone.
+              description: State of the task. Written only by Fenceline.
           x-kubernetes-validations:
             - rule: size(self.metadata.name) <= 52
-              message: "metadata.name: give at most 52 characters, for the names of its Jobs are longer"
+              message: "metadata.name: give at most 52 characters, to leave room for the suffix of its Job names"

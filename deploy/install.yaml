@@ -1,4 +1,4 @@
-# The chart with its defaults, by `npm run render`: change it there.
+# Generated from the chart's defaults by `npm run render`. Do not edit.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -98,7 +98,7 @@ spec:
         - name: Holder
           type: string
           jsonPath: .status.holder.display
-          description: Who holds it.
+          description: Current holder.
         - name: Token
           type: string
           jsonPath: .status.tokens.granted
@@ -106,7 +106,7 @@ spec:
         - name: Guarantee
           type: string
           jsonPath: .status.guarantee
-          description: What the boundary makes true.
+          description: Guarantee in effect.
         - name: Ready
           type: string
           jsonPath: .status.conditions[?(@.type=="Ready")].status
@@ -114,35 +114,35 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
-          description: Since when it exists.
+          description: Time since creation.
         - name: Mark
           type: string
           jsonPath: .status.boundary.grantedMark
-          description: Highest token that the boundary knows.
+          description: The boundary's high-water mark.
           priority: 1
         - name: Waiters
           type: integer
           jsonPath: .status.waiters
-          description: How many wait.
+          description: Number of waiters.
           priority: 1
         - name: Store
           type: string
           jsonPath: .spec.tokens.store
-          description: Where the sequence is kept.
+          description: Token store.
           priority: 1
         - name: Boundary
           type: string
           jsonPath: .spec.boundary.type
-          description: Where tokens are compared.
+          description: Boundary type.
           priority: 1
       schema:
         openAPIV3Schema:
           type: object
-          description: Something that must have one writer at a time. Whoever acquires it gets a fencing token, higher than every one before, and the boundary refuses lower ones.
+          description: A resource that must have one writer at a time. Each holder gets a fencing token higher than all earlier ones, and the boundary rejects lower tokens.
           properties:
             apiVersion:
               type: string
-              description: "Version of this shape: fenceline.dev/v1alpha1."
+              description: "API version: fenceline.dev/v1alpha1."
             kind:
               type: string
               description: Always FencedResource.
@@ -161,12 +161,12 @@ spec:
                 boundary:
                   type: None
                   advance: OnGrant
-              description: What is fenced, and how. Written by people; left out, all of it has its defaults.
+              description: Lease, token and boundary settings. All of them have defaults.
               type: object
               properties:
                 suspend:
                   default: false
-                  description: "true: nobody is granted the resource; a holder keeps it. Default false."
+                  description: Suspends new grants. The current holder keeps its lease. Default false.
                   type: boolean
                 lease:
                   default:
@@ -176,7 +176,7 @@ spec:
                   properties:
                     durationSeconds:
                       default: 15
-                      description: "Seconds for which a renewal holds: 3 to 3600, default 15. A dead holder's resource is granted to the next one after this time. A longer one counts from the next renewal, a shorter one once what was promised before is over."
+                      description: "Lease duration in seconds: 3 to 3600, default 15. A lease that is not renewed for this long can be granted to another holder. An increase applies from the next renewal, a decrease after the previously granted duration has elapsed."
                       type: integer
                       minimum: 3
                       maximum: 3600
@@ -189,7 +189,7 @@ spec:
                       format: int32
                     lockDelaySeconds:
                       default: 0
-                      description: "Seconds for which nobody is granted the resource after an unclean loss: 0 to 3600, default 0. Ignored while the guarantee is Fenced."
+                      description: "Seconds to delay the next grant after a lease ends without a clean release: 0 to 3600, default 0. Ignored while the guarantee is Fenced."
                       type: integer
                       minimum: 0
                       maximum: 3600
@@ -211,7 +211,7 @@ spec:
                       description: "Where the sequence of tokens is kept: Status (a FencedSequence in this cluster, default) or PostgreSQL (the installation's database). Cannot be changed later."
                       x-kubernetes-validations:
                         - rule: self == oldSelf
-                          message: "cannot be changed: make a new FencedResource with the other store"
+                          message: "cannot be changed: create a new FencedResource with the other store"
                       type: string
                       enum:
                         - Status
@@ -227,13 +227,13 @@ spec:
                       default: "0"
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: 'Every token granted from now on is above this one: a decimal string from "0" to "9223372036854775807", default "0". May only grow; growing by more than 2^32 needs the verb force.'
+                      description: 'All future tokens are greater than this value: a decimal string from "0" to "9223372036854775807", default "0". Can only increase; an increase of more than 2^32 needs the verb force.'
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                         - rule: size(self) > size(oldSelf) || (size(self) == size(oldSelf) && self >= oldSelf)
-                          message: "may only grow: tokens never go back"
-                          messageExpression: "'may only grow: give ' + oldSelf + ' or more, for tokens never go back'"
+                          message: "cannot decrease: tokens must keep increasing"
+                          messageExpression: "'cannot decrease: set it to ' + oldSelf + ' or more'"
                   description: The sequence of fencing tokens.
                 boundary:
                   default:
@@ -251,7 +251,7 @@ spec:
                         - Gateway
                     advance:
                       default: OnGrant
-                      description: "When older tokens die: OnGrant (default), before a grant is answered; or OnFirstWrite, with the new holder's first write."
+                      description: "When older tokens become stale: OnGrant (default), before the grant is returned; or OnFirstWrite, at the new holder's first write."
                       type: string
                       enum:
                         - OnGrant
@@ -276,7 +276,7 @@ spec:
                               pattern: ^[-._a-zA-Z0-9]+$
                           required:
                             - name
-                          description: "Login of the issuer: it may raise the mark and nothing else. Required."
+                          description: Credentials of the issuer role, which can only advance the high-water mark. Required.
                         adminSecretRef:
                           type: object
                           properties:
@@ -294,14 +294,14 @@ spec:
                               pattern: ^[-._a-zA-Z0-9]+$
                           required:
                             - name
-                          description: "Login of the tables' owner. Only with manage: true, and required then."
+                          description: "Credentials of the table owner. Required with manage: true, and not allowed otherwise."
                         manage:
                           default: false
-                          description: "true: the controller installs the guard; false (default): it only verifies the one that was installed by hand."
+                          description: "true: the controller installs the guard; false (default): it only verifies a manually installed guard."
                           type: boolean
                         mode:
                           default: Hold
-                          description: "Hold (default): a holder writes as often as it likes under its token; Once: one effect per token."
+                          description: Hold (default) allows any number of writes per token. Once allows one effect per token.
                           type: string
                           enum:
                             - Hold
@@ -328,7 +328,7 @@ spec:
                                 description: "Table: 1 to 63 characters."
                             required:
                               - name
-                          description: "Tables that refuse a stale token: 1 to 256."
+                          description: "Tables that reject writes with a stale token: 1 to 256."
                           x-kubernetes-list-type: map
                           x-kubernetes-list-map-keys:
                             - schema
@@ -336,10 +336,10 @@ spec:
                       required:
                         - secretRef
                         - tables
-                      description: A PostgreSQL database. Required with type PostgreSQL, refused with every other.
+                      description: A PostgreSQL database. Required with type PostgreSQL, and not allowed otherwise.
                       x-kubernetes-validations:
                         - rule: self.manage == has(self.adminSecretRef)
-                          message: "goes with manage: true, and manage: true needs it: set both or neither"
+                          message: "must be set if and only if manage is true: set both or neither"
                           fieldPath: .adminSecretRef
                     gateway:
                       type: object
@@ -348,10 +348,10 @@ spec:
                           type: string
                           maxLength: 2048
                           pattern: ^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$
-                          description: "Address of the service behind the gateway: http or https, a host, at most a path; up to 2048 characters. Must be allowed by the installation."
+                          description: "Base URL of the upstream service: http or https, a host and an optional path; up to 2048 characters. Must be allowed by the installation."
                         idempotency:
                           default: Required
-                          description: Must each request that changes something carry an Idempotency-Key? Required (default) or Optional.
+                          description: "Whether mutating requests need an Idempotency-Key: Required (default) or Optional."
                           type: string
                           enum:
                             - Required
@@ -363,7 +363,7 @@ spec:
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                         upstreamHonoursKey:
                           default: false
-                          description: "true: the service does nothing twice for one key, so the same key may be sent again after an unknown outcome. Default false: nothing is sent again by itself."
+                          description: "Whether the upstream deduplicates by idempotency key, so that a request with an unknown outcome can be resent. Default false: requests are never resent automatically."
                           type: boolean
                         rejectedStatuses:
                           default: []
@@ -393,7 +393,7 @@ spec:
                           maxLength: 63
                         requestLimitKiB:
                           default: 1024
-                          description: "Largest request body that changes something, in KiB: 1 to 65536, default 1024."
+                          description: "Maximum body size of a mutating request, in KiB: 1 to 65536, default 1024."
                           type: integer
                           minimum: 1
                           maximum: 65536
@@ -414,31 +414,31 @@ spec:
                           format: int32
                       required:
                         - upstream
-                      description: An HTTP service behind the gateway. Required with type Gateway, refused with every other.
-                  description: The place where an effect becomes durable and where tokens are compared.
+                      description: An HTTP service behind the gateway. Required with type Gateway, and not allowed otherwise.
+                  description: The system that makes writes durable and checks their fencing tokens.
                   x-kubernetes-validations:
                     - rule: (self.type == 'PostgreSQL') == has(self.postgresql)
-                      message: "goes with type: PostgreSQL, which needs it: set both or neither"
+                      message: "must be set if and only if type is PostgreSQL: set both or neither"
                       fieldPath: .postgresql
                     - rule: (self.type == 'Gateway') == has(self.gateway)
-                      message: "goes with type: Gateway, which needs it: set both or neither"
+                      message: "must be set if and only if type is Gateway: set both or neither"
                       fieldPath: .gateway
             status:
               type: object
               properties:
                 observedGeneration:
-                  description: metadata.generation that this status was made from.
+                  description: metadata.generation that this status is based on.
                   format: int64
                   type: integer
                 guarantee:
-                  description: "What the boundary makes true: Fenced (a stale token is refused, and a probe has seen it), Idempotent (one effect per key) or Advisory (overlap is reduced, not excluded)."
+                  description: "The guarantee in effect: Fenced (stale tokens are rejected, as verified by a probe), Idempotent (one effect per key) or Advisory (overlap is reduced, not prevented)."
                   type: string
                   enum:
                     - Fenced
                     - Idempotent
                     - Advisory
                 issuer:
-                  description: Identity of the cluster that may issue tokens; another one is refused.
+                  description: Identity of the cluster that may issue tokens. Other clusters are rejected.
                   type: string
                 holder:
                   type: object
@@ -448,38 +448,38 @@ spec:
                       description: "holderIdentity of the Lease: pod:<uid>/<attempt> or user:<hash>/<attempt>."
                     display:
                       type: string
-                      description: "What the HOLDER column shows: label, pod or identity; with (expired) once the lease has run out."
+                      description: "What the HOLDER column shows: label, pod or identity; with (expired) once the lease has expired."
                     pod:
                       description: Name of the holder's pod, in this namespace.
                       type: string
                     label:
-                      description: "The holder's own words about itself: up to 128 characters."
+                      description: "Display name supplied by the holder: up to 128 characters."
                       type: string
                     token:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Its token: a decimal string."
+                      description: "The holder's token: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     since:
                       type: string
-                      description: "When it was granted: RFC 3339."
+                      description: "When the lease was granted: RFC 3339."
                       format: date-time
                   required:
                     - identity
                     - display
                     - token
                     - since
-                  description: "Who holds the resource. A mirror for people: the Lease is the truth. Left out while it is free."
+                  description: "The current holder; absent while the resource is free. Informational: the Lease is authoritative."
                 waiters:
-                  description: Attempts that wait, summed over all replicas of the coordinator.
+                  description: Waiting attempts, summed over all replicas of the coordinator.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
                   format: int32
                 waitersByReplica:
-                  description: Attempts that wait, by name of the coordinator's replica.
+                  description: Waiting attempts, by name of the coordinator's replica.
                   type: object
                   additionalProperties:
                     type: object
@@ -488,10 +488,10 @@ spec:
                         type: integer
                         minimum: 0
                         maximum: 2147483647
-                        description: Attempts that wait on this replica.
+                        description: Waiting attempts on this replica.
                         format: int32
                       names:
-                        description: "What people call those of them that come first, in order: up to 5."
+                        description: "Display names of the first waiters, in order: up to 5."
                         x-kubernetes-list-type: atomic
                         maxItems: 5
                         type: array
@@ -519,7 +519,7 @@ spec:
                             - waitedMs
                           description: One waiter.
                       beat:
-                        description: "Grows with each report: an entry that stands still belongs to a replica that is gone."
+                        description: Heartbeat counter. If it stops increasing, the replica is gone.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -528,7 +528,7 @@ spec:
                       - count
                     description: One replica.
                 transfers:
-                  description: "The last changes of ownership, newest last: up to 10."
+                  description: "Recent ownership transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
                   maxItems: 10
                   type: array
@@ -538,38 +538,38 @@ spec:
                       token:
                         type: string
                         pattern: ^(0|[1-9][0-9]{0,18})$
-                        description: "Token of the new holder, or the last one where nobody took over: a decimal string."
+                        description: "Token of the new holder, or the last token if there is no new holder: a decimal string."
                         x-kubernetes-validations:
                           - rule: size(self) < 19 || self <= '9223372036854775807'
-                            message: "tokens end at 9223372036854775807: give a smaller one"
+                            message: must not exceed the maximum token, 9223372036854775807
                       from:
-                        description: Identity of who held it before; left out if nobody did.
+                        description: Identity of the previous holder, if any.
                         type: string
                       fromName:
-                        description: "What people call that one: label or pod, where there is one."
+                        description: Label or pod name of the previous holder, if any.
                         type: string
                       to:
-                        description: Identity of who holds it now; left out if nobody does.
+                        description: Identity of the new holder, if any.
                         type: string
                       toName:
-                        description: "What people call this one: label or pod, where there is one."
+                        description: Label or pod name of the new holder, if any.
                         type: string
                       reason:
                         type: string
-                        description: "Why it moved: Granted, Released, Expired, Forced or Deleted."
+                        description: "Cause of the transfer: Granted, Released, Expired, Forced or Deleted."
                       by:
-                        description: "With reason Forced: who took it away, and why."
+                        description: "With reason Forced: who force-released the lease, and why."
                         type: string
                       endTime:
                         type: string
-                        description: "When the one before was seen to end, where it was free for a while after that: RFC 3339."
+                        description: "When the previous lease was observed to end, if the resource was then free: RFC 3339."
                         format: date-time
                       time:
                         type: string
-                        description: "When it was seen: RFC 3339."
+                        description: "When the transfer was observed: RFC 3339."
                         format: date-time
                       refused:
-                        description: Writes with an older token that the boundary refused since then, until the next grant.
+                        description: Stale writes that the boundary rejected between this transfer and the next grant.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -578,9 +578,9 @@ spec:
                       - token
                       - reason
                       - time
-                    description: One change of ownership.
+                    description: An ownership transfer.
                 earlierTransfers:
-                  description: "Those before them, newest last: up to 10."
+                  description: "Ownership transfers older than those in transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
                   maxItems: 10
                   type: array
@@ -590,38 +590,38 @@ spec:
                       token:
                         type: string
                         pattern: ^(0|[1-9][0-9]{0,18})$
-                        description: "Token of the new holder, or the last one where nobody took over: a decimal string."
+                        description: "Token of the new holder, or the last token if there is no new holder: a decimal string."
                         x-kubernetes-validations:
                           - rule: size(self) < 19 || self <= '9223372036854775807'
-                            message: "tokens end at 9223372036854775807: give a smaller one"
+                            message: must not exceed the maximum token, 9223372036854775807
                       from:
-                        description: Identity of who held it before; left out if nobody did.
+                        description: Identity of the previous holder, if any.
                         type: string
                       fromName:
-                        description: "What people call that one: label or pod, where there is one."
+                        description: Label or pod name of the previous holder, if any.
                         type: string
                       to:
-                        description: Identity of who holds it now; left out if nobody does.
+                        description: Identity of the new holder, if any.
                         type: string
                       toName:
-                        description: "What people call this one: label or pod, where there is one."
+                        description: Label or pod name of the new holder, if any.
                         type: string
                       reason:
                         type: string
-                        description: "Why it moved: Granted, Released, Expired, Forced or Deleted."
+                        description: "Cause of the transfer: Granted, Released, Expired, Forced or Deleted."
                       by:
-                        description: "With reason Forced: who took it away, and why."
+                        description: "With reason Forced: who force-released the lease, and why."
                         type: string
                       endTime:
                         type: string
-                        description: "When the one before was seen to end, where it was free for a while after that: RFC 3339."
+                        description: "When the previous lease was observed to end, if the resource was then free: RFC 3339."
                         format: date-time
                       time:
                         type: string
-                        description: "When it was seen: RFC 3339."
+                        description: "When the transfer was observed: RFC 3339."
                         format: date-time
                       refused:
-                        description: Writes with an older token that the boundary refused since then, until the next grant.
+                        description: Stale writes that the boundary rejected between this transfer and the next grant.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -630,46 +630,46 @@ spec:
                       - token
                       - reason
                       - time
-                    description: One change of ownership.
+                    description: An ownership transfer.
                 tokens:
-                  description: Mirrors of Lease and sequence, for people.
+                  description: Informational copies of values in the Lease and the token sequence.
                   type: object
                   properties:
                     granted:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Highest token granted, by the Lease: a decimal string. Absent before the first."
+                      description: "Highest token granted, from the Lease: a decimal string. Absent before the first grant."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     ceiling:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "No token above this one was ever handed out, by the sequence: a decimal string."
+                      description: "Upper bound of all issued tokens, from the sequence: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                 boundary:
-                  description: What was last seen at the boundary.
+                  description: Last observed state of the boundary.
                   type: object
                   properties:
                     grantedMark:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Highest token that the boundary knows: a decimal string."
+                      description: "The boundary's high-water mark: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     verifiedTime:
                       type: string
-                      description: "When a probe last saw the boundary refuse an old token: RFC 3339."
+                      description: "When a probe last verified that the boundary rejects a stale token: RFC 3339."
                       format: date-time
                     refusedStaleTime:
                       type: string
-                      description: "When the boundary last refused somebody's stale token: RFC 3339."
+                      description: "When the boundary last rejected a stale write: RFC 3339."
                       format: date-time
                 conditions:
-                  description: "Statements about the resource: up to 16, one of each type."
+                  description: "Conditions of the resource: up to 16, one of each type."
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys:
                     - type
@@ -681,7 +681,7 @@ spec:
                       type:
                         type: string
                         maxLength: 316
-                        description: "What is stated: Ready, LeaseBound, BoundaryGuarded, TokensConsistent or NeedsReconciliation."
+                        description: "Condition type: Ready, LeaseBound, BoundaryGuarded, TokensConsistent or NeedsReconciliation."
                       status:
                         type: string
                         enum:
@@ -690,7 +690,7 @@ spec:
                           - Unknown
                         description: True, False or Unknown.
                       observedGeneration:
-                        description: metadata.generation that this was judged by.
+                        description: metadata.generation that the condition is based on.
                         format: int64
                         type: integer
                       lastTransitionTime:
@@ -701,19 +701,19 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 1024
-                        description: "Why, as one word for programs: 1 to 1024 characters."
+                        description: "Machine-readable reason: 1 to 1024 characters."
                       message:
                         type: string
                         maxLength: 32768
-                        description: "Why, for people, and what to do: up to 32768 characters."
+                        description: "Human-readable cause and fix: up to 32768 characters."
                     required:
                       - type
                       - status
                       - lastTransitionTime
                       - reason
                       - message
-                    description: One statement about the resource.
-              description: What was seen. Written by Fenceline alone; it decides nothing.
+                    description: A status condition.
+              description: "Observed state. Written only by Fenceline, and informational: the Lease determines ownership."
 ---
 # Source: fenceline/templates/crds/fencedsequences.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
@@ -748,25 +748,25 @@ spec:
         - name: Resource
           type: string
           jsonPath: .spec.resource
-          description: Whose sequence it is.
+          description: Resource that the sequence belongs to.
         - name: Ceiling
           type: string
           jsonPath: .status.ceiling
-          description: No token was ever above it.
+          description: Upper bound of all issued tokens.
         - name: Sealed
           type: boolean
           jsonPath: .status.sealed
-          description: Nothing is reserved from it.
+          description: Whether reservations are disabled.
       schema:
         openAPIV3Schema:
           type: object
-          description: The sequence of fencing tokens of one FencedResource. It outlives resource, Lease and namespace, so that tokens never go back.
+          description: The sequence of fencing tokens of one FencedResource. It outlives the resource, its Lease and its namespace, so that tokens never decrease.
           required:
             - spec
           properties:
             apiVersion:
               type: string
-              description: "Version of this shape: fenceline.dev/v1alpha1."
+              description: "API version: fenceline.dev/v1alpha1."
             kind:
               type: string
               description: Always FencedSequence.
@@ -782,7 +782,7 @@ spec:
                   description: "The resource, as namespace/name: up to 317 characters. The object's name is a hash of it."
               required:
                 - resource
-              description: Which resource this is the sequence of. Cannot be changed.
+              description: The resource that this sequence belongs to. Immutable.
               x-kubernetes-validations:
                 - rule: self == oldSelf
                   message: "cannot be changed: each resource has a sequence of its own"
@@ -792,53 +792,53 @@ spec:
                 base:
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "Ceiling at which the sequence was opened; above it, tokens may have been handed out: a decimal string."
+                  description: "Initial ceiling of the sequence: a decimal string. Tokens above it may have been issued."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                 ceiling:
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "No token above this one was ever handed out: a decimal string. It never falls."
+                  description: "Upper bound of all issued tokens: a decimal string. It never decreases."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                     - rule: size(self) > size(oldSelf) || (size(self) == size(oldSelf) && self >= oldSelf)
-                      message: "may not fall: tokens above it may have been handed out"
-                      messageExpression: "'may not fall from ' + oldSelf + ' to ' + self + ': tokens above it may have been handed out'"
+                      message: "cannot decrease: tokens above it may have been issued"
+                      messageExpression: "'cannot decrease from ' + oldSelf + ' to ' + self + ': tokens above it may have been issued'"
                 uid:
                   type: string
                   minLength: 1
                   maxLength: 64
-                  description: "metadata.uid of the object for which this was written: 1 to 64 characters. Another one marks a copy, which counts as empty and gone back in time."
+                  description: "metadata.uid of the object that this status was written for: 1 to 64 characters. A mismatch identifies a copy, which is treated as empty and rolled back."
                 issuer:
                   type: string
                   minLength: 1
                   maxLength: 253
-                  description: "Identity of the cluster that issues from it: 1 to 253 characters. Another one is refused."
+                  description: "Identity of the cluster that issues the tokens: 1 to 253 characters. Other clusters are rejected."
                 sealed:
                   default: false
-                  description: "true: nothing is reserved from it any more, for the resource moved to another store. Default false."
+                  description: If true, the resource has moved to another store and no more tokens can be reserved here. Default false.
                   type: boolean
               required:
                 - base
                 - ceiling
                 - uid
                 - issuer
-              description: The numbers. Written by Fenceline alone.
+              description: State of the sequence. Written only by Fenceline.
               x-kubernetes-validations:
                 - rule: size(self.ceiling) > size(self.base) || (size(self.ceiling) == size(self.base) && self.ceiling >= self.base)
                   message: may not be below base
                   fieldPath: .ceiling
                 - rule: "!(self.sealed && oldSelf.sealed) || self.ceiling == oldSelf.ceiling"
-                  message: may not move while the sequence is sealed
+                  message: cannot change while the sequence is sealed
                   fieldPath: .ceiling
                 - rule: self.issuer == oldSelf.issuer || (self.ceiling != oldSelf.ceiling && (size(self.ceiling) > size(oldSelf.ceiling) || (size(self.ceiling) == size(oldSelf.ceiling) && self.ceiling >= oldSelf.ceiling)))
                   message: "may change only together with a higher ceiling: two clusters never issue the same token"
                   fieldPath: .issuer
           x-kubernetes-validations:
             - rule: "!has(oldSelf.status) || has(self.status)"
-              message: "status.ceiling may not vanish: tokens up to it may have been handed out"
+              message: "status.ceiling cannot be removed: tokens up to it may have been issued"
 ---
 # Source: fenceline/templates/crds/fencedtasks.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
@@ -873,38 +873,38 @@ spec:
         - name: State
           type: string
           jsonPath: .status.state
-          description: Where it stands.
+          description: State of the task.
         - name: Reason
           type: string
           jsonPath: .status.reason
-          description: Why.
+          description: Reason for the state.
         - name: Attempts
           type: integer
           jsonPath: .status.attemptsStarted
-          description: Attempts that were ever begun.
+          description: Total number of attempts started.
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
-          description: Since when it exists.
+          description: Time since creation.
         - name: Generation
           type: string
           jsonPath: .status.generation
-          description: Token of the attempt that counts.
+          description: Token of the current attempt.
           priority: 1
         - name: Attempt
           type: string
           jsonPath: .status.attemptId
-          description: The attempt that counts.
+          description: The current attempt.
           priority: 1
         - name: Owner
           type: string
           jsonPath: .status.ownerId
-          description: Who makes it.
+          description: Holder identity of the current attempt.
           priority: 1
         - name: Lease until at least
           type: string
           jsonPath: .status.leaseExpiresAt
-          description: "When its lease ends at the earliest: it is renewed without being written here."
+          description: Earliest lease expiry. Renewals do not update this field.
           priority: 1
       schema:
         openAPIV3Schema:
@@ -915,7 +915,7 @@ spec:
           properties:
             apiVersion:
               type: string
-              description: "Version of this shape: fenceline.dev/v1alpha1."
+              description: "API version: fenceline.dev/v1alpha1."
             kind:
               type: string
               description: Always FencedTask.
@@ -930,12 +930,12 @@ spec:
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                   description: "Name of the FencedResource, in the same namespace, that each attempt holds while it works: 1 to 253 characters. Required."
                 jobTemplate:
-                  description: "What is run, as in a CronJob: one Job for each attempt, with the agent injected. Left out: attempts come from outside, as Jobs of a CronJob that carry the label fenceline.dev/task, or fenceline exec --task."
+                  description: Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task or by fenceline exec --task.
                   x-kubernetes-preserve-unknown-fields: true
                   type: object
                 maxAttempts:
                   default: 3
-                  description: "Failures of the work after which the task has failed: 1 to 1000, default 3. An attempt that lost its node, pod or lease is no failure."
+                  description: "The task fails after this many failed attempts: 1 to 1000, default 3. Losing a node, pod or lease does not count as a failure."
                   type: integer
                   minimum: 1
                   maximum: 1000
@@ -968,34 +968,34 @@ spec:
                     - Retry
                     - Reconcile
                 activeDeadlineSeconds:
-                  description: "Seconds that an attempt may work before it is stopped and counts as failed: 1 to 2147483647. Default: no end."
+                  description: "Seconds that an attempt may run before it is stopped and counts as failed: 1 to 2147483647. Default: no limit."
                   type: integer
                   minimum: 1
                   maximum: 2147483647
                   format: int32
                 progressDeadlineSeconds:
-                  description: "Seconds that an attempt may work without a new checkpoint before it is stopped and counts as failed: 1 to 2147483647. Default: no end."
+                  description: "Seconds that an attempt may run without a new checkpoint before it is stopped and counts as failed: 1 to 2147483647. Default: no limit."
                   type: integer
                   minimum: 1
                   maximum: 2147483647
                   format: int32
                 resume:
                   default: FromCheckpoint
-                  description: "What the next attempt is given: the last checkpoint (FromCheckpoint, default) or nothing (FromStart)."
+                  description: "Where the next attempt starts: at the last checkpoint (FromCheckpoint, default) or at the beginning (FromStart)."
                   type: string
                   enum:
                     - FromCheckpoint
                     - FromStart
                 suspend:
                   default: false
-                  description: "true: no further attempt is begun; one that works goes on. Default false."
+                  description: Suspends new attempts. A running attempt continues. Default false.
                   type: boolean
               required:
                 - resource
               description: The work, and the resource that it needs.
               x-kubernetes-validations:
                 - rule: self.resource == oldSelf.resource
-                  message: "cannot be changed: make a new FencedTask for another resource"
+                  message: "cannot be changed: create a new FencedTask for another resource"
                   fieldPath: .resource
             status:
               type: object
@@ -1009,38 +1009,38 @@ spec:
                     - Succeeded
                     - Failed
                     - NeedsReconciliation
-                  description: Pending (the next attempt does not hold the resource yet), Leased, Running, Succeeded, Failed or NeedsReconciliation (somebody must look).
+                  description: Pending (the next attempt does not hold the resource yet), Leased, Running, Succeeded, Failed or NeedsReconciliation (an operator must resolve an unknown outcome).
                 reason:
                   type: string
-                  description: Why, as one word for programs.
+                  description: Machine-readable reason for the state.
                 generation:
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "Token of the attempt that counts: a decimal string. Older ones are refused."
+                  description: "Token of the current attempt: a decimal string. Updates with older tokens are rejected."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                 attemptId:
-                  description: The attempt that counts.
+                  description: The current attempt.
                   type: string
                 ownerId:
-                  description: "Who makes it: holderIdentity of the Lease."
+                  description: The Lease holderIdentity of the current attempt.
                   type: string
                 leaseExpiresAt:
                   type: string
-                  description: "When its lease ends at the earliest: RFC 3339. Written with each checkpoint, not with each renewal: fenceline tasks show reads the Lease itself."
+                  description: "Earliest expiry of the current attempt's lease: RFC 3339. Written with each checkpoint, not with each renewal: fenceline tasks show reads the Lease itself."
                   format: date-time
                 begunAfter:
                   default: "0"
                   type: string
                   pattern: ^(0|[1-9][0-9]{0,18})$
-                  description: "Token of the last attempt before the task was last begun anew: a decimal string."
+                  description: "Token of the last attempt before the task was last restarted: a decimal string."
                   x-kubernetes-validations:
                     - rule: size(self) < 19 || self <= '9223372036854775807'
-                      message: "tokens end at 9223372036854775807: give a smaller one"
+                      message: must not exceed the maximum token, 9223372036854775807
                 failures:
                   default: 0
-                  description: Attempts that failed, since then.
+                  description: Failed attempts since the task was last restarted.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
@@ -1061,42 +1061,42 @@ spec:
                     description: A decimal string.
                     x-kubernetes-validations:
                       - rule: size(self) < 19 || self <= '9223372036854775807'
-                        message: "tokens end at 9223372036854775807: give a smaller one"
+                        message: must not exceed the maximum token, 9223372036854775807
                 attemptsStarted:
                   default: 0
-                  description: Attempts that were ever begun.
+                  description: Total number of attempts started.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
                   format: int32
                 refusals:
                   default: 0
-                  description: "What attempts said when they did not count any more: refused, over all of them."
+                  description: Total number of rejected updates from superseded attempts.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
                   format: int32
                 checkpoint:
-                  description: How far the work has come. Given to the next attempt.
+                  description: The latest checkpoint, which is passed to the next attempt.
                   type: object
                   properties:
                     sequence:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Grows with each checkpoint: a decimal string."
+                      description: "Increases with each checkpoint: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     value:
                       type: string
-                      description: "What the work said of itself: up to 16384 bytes."
+                      description: "Progress data saved by the application: up to 16384 bytes."
                     token:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Token of the attempt that said it: a decimal string."
+                      description: "Token of the attempt that saved the checkpoint: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                   required:
                     - sequence
                     - value
@@ -1112,30 +1112,30 @@ spec:
                     properties:
                       attemptId:
                         type: string
-                        description: Name of its Job, or what its caller calls it.
+                        description: Name of the attempt's Job, or an ID chosen by the caller.
                       ownerId:
                         description: "holderIdentity of the Lease: pod:<uid>/<attempt> or user:<hash>/<attempt>."
                         type: string
                       ownerName:
-                        description: "What people call it: its label, else its pod."
+                        description: "Display name of the holder: its label, or else its pod name."
                         type: string
                       token:
                         type: string
                         pattern: ^(0|[1-9][0-9]{0,18})$
-                        description: "Its token: a decimal string. Absent until it holds the resource."
+                        description: "The attempt's token: a decimal string. Absent until it acquires the resource."
                         x-kubernetes-validations:
                           - rule: size(self) < 19 || self <= '9223372036854775807'
-                            message: "tokens end at 9223372036854775807: give a smaller one"
+                            message: must not exceed the maximum token, 9223372036854775807
                       start:
                         type: string
-                        description: "When it was begun: RFC 3339."
+                        description: "When the attempt started: RFC 3339."
                         format: date-time
                       end:
                         type: string
-                        description: "When its end was seen: RFC 3339."
+                        description: "When the attempt was observed to end: RFC 3339."
                         format: date-time
                       outcome:
-                        description: "Succeeded; Failed, which counts; Moved, which does not: it lost its node, pod or lease; or Unknown, where nobody saw how it ended."
+                        description: Succeeded, Failed (counts toward maxAttempts), Moved (lost its node, pod or lease; does not count) or Unknown (the outcome was not observed).
                         type: string
                         enum:
                           - Succeeded
@@ -1143,28 +1143,28 @@ spec:
                           - Moved
                           - Unknown
                       reason:
-                        description: Why it ended so, as one word for programs.
+                        description: Machine-readable reason for the outcome.
                         type: string
                       interruption:
                         description: "Set if the application exited 0 after it was told to stop: the cause, such as PodDeleted."
                         type: string
                       checks:
                         default: 0
-                        description: "What it said of the task and was found to hold the resource for: its begin, each checkpoint that was written, its own word on its end."
+                        description: "Updates from this attempt that passed the ownership check: its start, each stored checkpoint and its reported outcome."
                         type: integer
                         minimum: 0
                         maximum: 2147483647
                         format: int32
                       refusals:
                         default: 0
-                        description: "What it still said when it did not count any more: refused."
+                        description: Updates from this attempt that were rejected after it was superseded.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
                         format: int32
                       openEffects:
                         default: 0
-                        description: Effects outside of which nobody knew what became when it ended.
+                        description: Side effects with an unknown outcome when the attempt ended.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -1174,7 +1174,7 @@ spec:
                       - start
                     description: One attempt.
                 decision:
-                  description: What an operator decided last.
+                  description: The most recent operator decision.
                   type: object
                   properties:
                     action:
@@ -1183,32 +1183,32 @@ spec:
                         - cancel
                         - retry
                         - reconcile
-                      description: What was decided.
+                      description: The operator's action.
                     by:
                       type: string
-                      description: Who decided it.
+                      description: User who made the decision.
                     reason:
                       type: string
-                      description: Why.
+                      description: Reason that the user gave.
                     time:
                       type: string
-                      description: "When: RFC 3339."
+                      description: "Time of the decision: RFC 3339."
                       format: date-time
                     generation:
                       default: "0"
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Token of the attempt that counted until then: a decimal string. It does not count any more."
+                      description: "Token of the attempt that the decision superseded: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                   required:
                     - action
                     - by
                     - reason
                     - time
                 conditions:
-                  description: "Statements about the task: up to 16, one of each type."
+                  description: "Conditions of the task: up to 16, one of each type."
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys:
                     - type
@@ -1220,7 +1220,7 @@ spec:
                       type:
                         type: string
                         maxLength: 316
-                        description: "What is stated: Complete, Failed or NeedsReconciliation."
+                        description: "Condition type: Complete, Failed or NeedsReconciliation."
                       status:
                         type: string
                         enum:
@@ -1229,7 +1229,7 @@ spec:
                           - Unknown
                         description: True, False or Unknown.
                       observedGeneration:
-                        description: metadata.generation that this was judged by.
+                        description: metadata.generation that the condition is based on.
                         format: int64
                         type: integer
                       lastTransitionTime:
@@ -1240,26 +1240,26 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 1024
-                        description: "Why, as one word for programs: 1 to 1024 characters."
+                        description: "Machine-readable reason: 1 to 1024 characters."
                       message:
                         type: string
                         maxLength: 32768
-                        description: "Why, for people, and what to do: up to 32768 characters."
+                        description: "Human-readable cause and fix: up to 32768 characters."
                     required:
                       - type
                       - status
                       - lastTransitionTime
                       - reason
                       - message
-                    description: One statement about the resource.
+                    description: A status condition.
               required:
                 - state
                 - reason
                 - generation
-              description: Where the task stands. Written by Fenceline alone.
+              description: State of the task. Written only by Fenceline.
           x-kubernetes-validations:
             - rule: size(self.metadata.name) <= 52
-              message: "metadata.name: give at most 52 characters, for the names of its Jobs are longer"
+              message: "metadata.name: give at most 52 characters, to leave room for the suffix of its Job names"
 ---
 # Source: fenceline/templates/rbac/admin-cluster-role.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1282,7 +1282,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Deleting one is left to people, who confirm it.
+  # No delete: only an operator deletes a sequence, with confirmation.
   - apiGroups: [fenceline.dev]
     resources: [fencedsequences]
     verbs: [get, list, watch, create]
@@ -1305,7 +1305,7 @@ rules:
     resources: [namespaces]
     resourceNames: [kube-system]
     verbs: [get]
-  # Whom to trust when pods are injected.
+  # The controller maintains the webhook's caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
     resourceNames: [inject.fenceline.dev]
@@ -1350,7 +1350,7 @@ rules:
     verbs: [get]
 ---
 # Source: fenceline/templates/rbac/resources-cluster-role.yaml
-# Of the namespaces that are served: all, unless the chart's `watchNamespaces` names some.
+# Permissions in the served namespaces: all, unless the chart sets `watchNamespaces`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -1358,7 +1358,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Who owns what. Deleting is left to people. A policy keeps the other Leases of the cluster out of reach.
+  # Leases record ownership. Only operators delete them, and a policy denies writes to unrelated Leases.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update]
@@ -1380,11 +1380,11 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
-  # The attempts at FencedTasks. A policy keeps all other Jobs out of reach.
+  # Jobs run the attempts of FencedTasks. A policy denies writes to unrelated Jobs.
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
-  # Whom the pods of a namespace with FencedResources trust.
+  # The CA bundle for agents, published in each namespace with FencedResources.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [fenceline-ca]
@@ -1394,7 +1394,7 @@ rules:
     verbs: [create]
 ---
 # Source: fenceline/templates/rbac/view-cluster-role.yaml
-# What people get through the usual roles: `view` sees, `edit` changes and acquires, `admin` also takes away.
+# Aggregated into the default roles: `view` reads, `edit` changes and acquires, `admin` also force-releases.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -1410,7 +1410,7 @@ rules:
     verbs: [get, list, watch]
 ---
 # Source: fenceline/templates/rbac/worker-cluster-role.yaml
-# For service accounts: to hold every resource of the namespace it is bound in. A Role of your own may name single ones.
+# Lets a ServiceAccount acquire every resource in the bound namespace. To restrict it, use a Role with resourceNames.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -1455,7 +1455,7 @@ subjects:
     namespace: fenceline-system
 ---
 # Source: fenceline/templates/rbac/controller-role.yaml
-# The serving certificate and our own authority, where they are kept in a Secret of this name.
+# Access to the Secret with the serving certificate and the CA.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -1468,11 +1468,11 @@ rules:
     resources: [secrets]
     resourceNames: [fenceline-tls]
     verbs: [get, update]
-  # A name cannot be given for what does not exist yet.
+  # RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]
-  # Who of the replicas leads.
+  # Leader election.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [controller.fenceline.dev]
@@ -1548,7 +1548,7 @@ metadata:
 spec:
   replicas: 2
   strategy:
-    # A new replica serves before an old one leaves.
+    # A new replica must be ready before an old one terminates.
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels:
@@ -1692,13 +1692,13 @@ spec:
       expression: oldObject != null && oldObject.metadata.name.endsWith('.fenceline.dev')
   validations:
     - expression: oldObject.metadata.name != 'fencedresources.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedresources.fenceline.dev'
-      message: "deleting this CRD deletes every FencedResource and ends all leases. If that is wanted: kubectl annotate crd fencedresources.fenceline.dev fenceline.dev/confirm-delete=fencedresources.fenceline.dev"
+      message: "deleting this CRD deletes every FencedResource and ends all leases. To confirm: kubectl annotate crd fencedresources.fenceline.dev fenceline.dev/confirm-delete=fencedresources.fenceline.dev"
       reason: Forbidden
     - expression: oldObject.metadata.name != 'fencedsequences.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedsequences.fenceline.dev'
-      message: "tokens of every resource may go back without their sequences. If that is wanted: kubectl annotate crd fencedsequences.fenceline.dev fenceline.dev/confirm-delete=fencedsequences.fenceline.dev"
+      message: "tokens of every resource may be reissued without their sequences. To confirm: kubectl annotate crd fencedsequences.fenceline.dev fenceline.dev/confirm-delete=fencedsequences.fenceline.dev"
       reason: Forbidden
     - expression: oldObject.metadata.name != 'fencedtasks.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedtasks.fenceline.dev'
-      message: "deleting this CRD deletes every FencedTask with its result and checkpoint. If that is wanted: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
+      message: "deleting this CRD deletes every FencedTask with its result and checkpoint. To confirm: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/leases.yaml
@@ -1710,7 +1710,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: "Leases of fenced resources are written by Fenceline alone, made empty, and never go back to a lower token. Anyone with the right may delete them: that costs a gap in the tokens and nothing else."
+    kubernetes.io/description: Only Fenceline writes the Leases of fenced resources. They are created empty and their token never decreases. Deleting one is allowed and only leaves a gap in the tokens.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1747,27 +1747,27 @@ spec:
       expression: (variables.token == '' || variables.token.matches('^(0|[1-9][0-9]{0,18})$') && (size(variables.token) < 19 || variables.token <= '9223372036854775807')) && (variables.ceiling == '' || variables.ceiling.matches('^(0|[1-9][0-9]{0,18})$') && (size(variables.ceiling) < 19 || variables.ceiling <= '9223372036854775807'))
   validations:
     - expression: variables.ours || variables.harmless
-      messageExpression: "'Leases with the label fenceline.dev/resource are written by Fenceline alone: take the resource away with \"fenceline release ' + object.metadata.namespace + '/' + object.metadata.?annotations[?'fenceline.dev/resource'].orValue('') + ' --force --reason ...\"'"
-      message: 'Leases with the label fenceline.dev/resource are written by Fenceline alone: take the resource away with "fenceline release --force"'
+      messageExpression: "'Leases with the label fenceline.dev/resource are written only by Fenceline: force-release the resource with \"fenceline release ' + object.metadata.namespace + '/' + object.metadata.?annotations[?'fenceline.dev/resource'].orValue('') + ' --force --reason ...\"'"
+      message: 'Leases with the label fenceline.dev/resource are written only by Fenceline: force-release the resource with "fenceline release --force"'
       reason: Forbidden
     - expression: variables.wellFormed
       message: fenceline.dev/token and fenceline.dev/token-ceiling must be decimal strings from 0 to 9223372036854775807 without sign or leading zero
       reason: Invalid
     - expression: variables.fenced || object.?spec.?holderIdentity.orValue('') == '' && variables.token == ''
-      message: "a Lease of a fenced resource starts without a holder and without a token: make it empty, then acquire"
+      message: "a Lease of a fenced resource starts without a holder and without a token: create it empty, then acquire"
       reason: Invalid
     - expression: oldObject == null || variables.fenced || oldObject.?spec.?holderIdentity.orValue('') == ''
-      message: "a Lease that somebody holds is not taken over: wait until it is free, or delete it"
+      message: "a Lease that has a holder cannot be adopted: wait until it is free, or delete it"
       reason: Invalid
     - expression: object.metadata.?labels[?'fenceline.dev/resource'].orValue('') != '' && (!variables.fenced || object.metadata.?labels[?'fenceline.dev/resource'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/resource'].orValue(''))
-      message: "the label fenceline.dev/resource stays as it is: delete the Lease instead"
+      message: "the label fenceline.dev/resource is immutable: delete the Lease instead"
       reason: Invalid
     - expression: "!variables.credited || object.metadata.?annotations[?'fenceline.dev/credit-uid'].orValue('') == oldObject.metadata.?annotations[?'fenceline.dev/credit-uid'].orValue('')"
-      message: "fenceline.dev/credit-uid stays as it is: it says that the tokens beside it are this Lease's own"
+      message: "fenceline.dev/credit-uid is immutable: it binds the reserved token range to this Lease"
       reason: Invalid
     - expression: "!variables.credited || !variables.wellFormed || int('0' + variables.token) >= int('0' + variables.oldToken)"
-      messageExpression: "'fenceline.dev/token may not fall from ' + variables.oldToken + ' to ' + (variables.token == '' ? 'nothing' : variables.token) + ': tokens never go back'"
-      message: "fenceline.dev/token may not fall: tokens never go back"
+      messageExpression: "'fenceline.dev/token cannot decrease from ' + variables.oldToken + ' to ' + (variables.token == '' ? 'nothing' : variables.token) + ': tokens must keep increasing'"
+      message: "fenceline.dev/token cannot decrease: tokens must keep increasing"
       reason: Invalid
 ---
 # Source: fenceline/templates/policies/own-jobs.yaml
@@ -1779,7 +1779,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Fenceline's own accounts make Jobs for FencedTasks, and change none but those of a task.
+    kubernetes.io/description: Fenceline's accounts create, change and delete only the Jobs of FencedTasks.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1802,7 +1802,7 @@ spec:
       message: Fenceline deletes only Jobs that belong to a FencedTask
       reason: Forbidden
     - expression: object == null || object.metadata.?labels[?'fenceline.dev/task'].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))
-      message: Fenceline makes Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
+      message: Fenceline creates only Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/own-leases.yaml
@@ -1814,7 +1814,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Fenceline's own accounts write no Lease but those of fenced resources and the one by which a leader is elected.
+    kubernetes.io/description: Fenceline's accounts write only the Leases of fenced resources and the leader election Lease.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1876,7 +1876,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: A pod that asks for Fenceline never runs without its agent, whether the webhook is away, ignored or deleted; and what it asked for stays as it was.
+    kubernetes.io/description: Rejects opted-in pods that have no agent, even if the webhook is unavailable, ignored or deleted, and makes their Fenceline settings immutable.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1904,22 +1904,22 @@ spec:
       message: the label fenceline.dev/inject must be "true" or "false"
       reason: Invalid
     - expression: oldObject != null || variables.inject != 'true' || size(variables.agents) == 1
-      message: "this pod asks for Fenceline (label fenceline.dev/inject) and got no agent: the webhook inject.fenceline.dev is not there, is ignored, or does not serve this namespace"
+      message: "this pod opts in to Fenceline (label fenceline.dev/inject) but has no agent: the webhook inject.fenceline.dev is missing, is ignored, or does not serve this namespace"
       reason: Forbidden
     - expression: oldObject != null || variables.inject != 'true' || variables.agents.all(c, [':', '@'].exists(end, c.image.startsWith('ghcr.io/fenceline/fenceline' + end) || c.image.contains('/' + 'ghcr.io/fenceline/fenceline'.substring('ghcr.io/fenceline/fenceline'.indexOf('/') + 1) + end)) && !has(c.command) && c.?args.orValue([]) == ['agent'] && c.?restartPolicy.orValue('') == 'Always' && !has(c.lifecycle) && c.?ports.orValue([]).all(p, string(p.containerPort) == '7474') && has(c.startupProbe) && has(c.startupProbe.httpGet) && string(c.startupProbe.httpGet.port) == '7474')
       message: "the container fenceline-agent is not the one that Fenceline injects (image of ghcr.io/fenceline/fenceline or a mirror of it, its arguments, port and probe): remove it from the pod, and let the webhook add it"
       reason: Forbidden
     - expression: oldObject == null || variables.inject != 'true' || variables.agents.all(c, [':', '@'].exists(end, c.image.startsWith('ghcr.io/fenceline/fenceline' + end) || c.image.contains('/' + 'ghcr.io/fenceline/fenceline'.substring('ghcr.io/fenceline/fenceline'.indexOf('/') + 1) + end)) || oldObject.spec.?initContainers.orValue([]).exists(o, o.name == c.name && o.image == c.image))
-      message: "the container fenceline-agent keeps an image of ghcr.io/fenceline/fenceline: name the containers that get another one"
+      message: "the container fenceline-agent must keep an image of ghcr.io/fenceline/fenceline: change only the images of other containers"
       reason: Forbidden
     - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/inject'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/inject'].orValue('')
-      message: "the label fenceline.dev/inject of a pod stays as it is: make a new pod"
+      message: "the label fenceline.dev/inject of a pod is immutable: create a new pod"
       reason: Invalid
     - expression: oldObject == null || object.metadata.?labels[?'fenceline.dev/task'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/task'].orValue('')
-      message: "the label fenceline.dev/task of a pod stays as it is: its agent has read it. Make a new pod"
+      message: "the label fenceline.dev/task of a pod is immutable because its agent has read it: create a new pod"
       reason: Invalid
     - expression: oldObject == null || ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'].all(key, object.metadata.?annotations[?key].orValue('') == oldObject.metadata.?annotations[?key].orValue(''))
-      message: "the annotations fenceline.dev/… of a pod stay as they are: its agent has read them. Make a new pod"
+      message: "the annotations fenceline.dev/… of a pod are immutable because its agent has read them: create a new pod"
       reason: Invalid
 ---
 # Source: fenceline/templates/policies/resources.yaml
@@ -1931,7 +1931,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: "A FencedResource lends nobody more than he has: whoever names a Secret must be allowed to read it, and a large jump of the floor takes the verb force."
+    kubernetes.io/description: "Prevents privilege escalation: referencing a Secret requires permission to read it, and a large increase of the token floor requires the verb force."
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1958,7 +1958,7 @@ spec:
       message: referencing a Secret in spec.boundary.postgresql.adminSecretRef requires get permission on that Secret
       reason: Forbidden
     - expression: int(object.spec.tokens.floor) - variables.oldFloor <= 4294967296 || authorizer.group('fenceline.dev').resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()
-      messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'"
+      messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' skips more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' lacks'"
       message: raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource
       reason: Forbidden
     - expression: int(object.spec.tokens.floor) <= 4611686018427387904 || int(object.spec.tokens.floor) == variables.oldFloor || object.metadata.?annotations[?'fenceline.dev/confirm-floor'].orValue('') == object.spec.tokens.floor
@@ -1975,7 +1975,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: What was written for another sequence, as in a backup put back, is not passed off as this one's own.
+    kubernetes.io/description: Rejects a status that was written for another FencedSequence, such as one restored from a backup.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2002,7 +2002,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Sequences are made by Fenceline alone. Deleting one lets tokens go back, so it takes a confirmation, from ourselves too.
+    kubernetes.io/description: Only Fenceline creates sequences. Deleting one can make tokens decrease, so it requires confirmation, even from Fenceline.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2023,15 +2023,15 @@ spec:
       expression: "oldObject == null ? '' : string(oldObject.spec.resource)"
   validations:
     - expression: oldObject != null || variables.ours
-      message: "sequences are made by Fenceline alone: make a FencedResource instead"
+      message: "sequences are created only by Fenceline: create a FencedResource instead"
       reason: Forbidden
     - expression: oldObject == null || authorizer.group('fenceline.dev').resource('fencedresources').namespace(variables.resource.split('/')[0]).name(variables.resource.split('/')[1]).check('force').allowed()
       messageExpression: "request.userInfo.username + ' may not delete the sequence of ' + variables.resource + ': it needs the verb force on this FencedResource'"
       message: deleting a sequence needs the verb force on its FencedResource
       reason: Forbidden
     - expression: oldObject == null || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == variables.resource
-      messageExpression: "'tokens of ' + variables.resource + ' may go back without this sequence. If that is wanted: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' fenceline.dev/confirm-delete=' + variables.resource"
-      message: "tokens may go back without this sequence: set the annotation fenceline.dev/confirm-delete to spec.resource first"
+      messageExpression: "'tokens of ' + variables.resource + ' may be reissued without this sequence. To confirm: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' fenceline.dev/confirm-delete=' + variables.resource"
+      message: "tokens may be reissued without this sequence: set the annotation fenceline.dev/confirm-delete to spec.resource first"
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/status.yaml
@@ -2043,7 +2043,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: What was seen is written by Fenceline alone.
+    kubernetes.io/description: Only Fenceline writes the status of its custom resources.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2063,7 +2063,7 @@ spec:
       expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
   validations:
     - expression: variables.ours
-      message: "status is written by Fenceline alone: change spec instead"
+      message: "status is written only by Fenceline: change spec instead"
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/tasks.yaml
@@ -2075,7 +2075,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: "A FencedTask lends nobody more than he has: Fenceline makes its Jobs, so whoever says what they run must be allowed to create Jobs there."
+    kubernetes.io/description: "Prevents privilege escalation: Fenceline creates a task's Jobs, so setting jobTemplate requires permission to create Jobs in the namespace."
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2091,8 +2091,8 @@ spec:
           - fencedtasks
   validations:
     - expression: "!has(object.spec.jobTemplate) || oldObject != null && has(oldObject.spec.jobTemplate) && object.spec.jobTemplate == oldObject.spec.jobTemplate || authorizer.group('batch').resource('jobs').namespace(object.metadata.namespace).check('create').allowed()"
-      messageExpression: "request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', so he may not say in spec.jobTemplate what they run: ask for the right to create them'"
-      message: whoever sets spec.jobTemplate must be allowed to create Jobs in its namespace
+      messageExpression: "request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', which setting spec.jobTemplate requires: request create permission on Jobs'"
+      message: setting spec.jobTemplate requires permission to create Jobs in the namespace
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/warn-cronjobs.yaml
@@ -2104,7 +2104,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Warns whoever applies cronjobs of which the pods ask for Fenceline and would not do what is hoped for.
+    kubernetes.io/description: Warns about cronjobs whose pod template has invalid or ineffective Fenceline settings.
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2140,47 +2140,47 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
     - expression: variables.inject != '-'
-      message: 'its pods run without a token: what is said of fenceline.dev counts only with the label fenceline.dev/inject: "true" on the pod template'
+      message: 'its pods run without a token: fenceline.dev settings apply only with the label fenceline.dev/inject: "true" on the pod template'
     - expression: variables.inject in ['true', '-']
-      message: 'its pods will be refused: the label fenceline.dev/inject of the pod template must be "true" or "false"'
+      message: 'its pods will be rejected: the label fenceline.dev/inject of the pod template must be "true" or "false"'
     - expression: size(variables.resources) > 0
-      message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
+      message: "its pods will be rejected: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
-      message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
+      message: "its pods will be rejected: fenceline.dev/resources of the pod template is invalid: give 1 to 8 names of FencedResources, comma-separated"
     - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
-      message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
+      message: "its pods will be rejected: an annotation fenceline.dev/… of the pod template is unknown: check its spelling"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/gateway'].orValue('').split(',').map(name, name.trim()).filter(name, name != '').all(name, name in variables.resources)
-      message: "its pods will be refused: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
+      message: "its pods will be rejected: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
-      message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
+      message: "its pods will be rejected: fenceline.dev/on-loss of the pod template is invalid: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
-      message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+      message: "its pods will be rejected: fenceline.dev/wait of the pod template is invalid: give Block or Fail or Start or Skip"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
-      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
+      message: "its pods will be rejected: fenceline.dev/yield-after of the pod template is invalid: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
-      message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout of the pod template is invalid: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
-      message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout requires fenceline.dev/wait: Block: remove one of them"
     - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
-      message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
+      message: "its pods will be rejected: fenceline.dev/containers of the pod template is empty or names an unknown container: correct it, or remove it"
     - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
-      message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
+      message: "its pods will be rejected: fenceline.dev/wait: Skip wraps the command of each container: set command in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
-      message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
+      message: "its pods will be rejected: the label fenceline.dev/task of the pod template must name a FencedTask, and requires exactly the task's resource and a fenceline.dev/wait other than Start"
     - expression: object.metadata.?labels[?'fenceline.dev/task'].orValue('') in ['', variables.task]
-      message: "its pods are no attempts at the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
+      message: "its pods are not attempts of the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m').matches('^(?:(\\d{1,4})m|(\\d(?:\\.\\d{1,3})?))$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('10m')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('1000m')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-cpu of the pod template is not understood: give 10m to 1000m"
+      message: "its pods will be rejected: fenceline.dev/agent-cpu of the pod template is invalid: give 10m to 1000m"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
+      message: "its pods will be rejected: fenceline.dev/agent-memory of the pod template is invalid: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
+      message: "its pods will be rejected: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
-      message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
+      message: "its pods will be rejected: the agent runs on Linux. Remove the label fenceline.dev/inject"
     - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
       message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: object.spec.jobTemplate.spec.?podReplacementPolicy.orValue('') == 'Failed'
-      message: "a replacement would start, and wait, while the old pod is still ending: set podReplacementPolicy to Failed"
+      message: "a replacement would start, and wait, while the old pod is still terminating: set podReplacementPolicy to Failed"
     - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'
       message: "after a lost lease, a restart in place is delayed by the kubelet's back-off: set restartPolicy to Never, so that each attempt is a pod of its own"
 ---
@@ -2193,7 +2193,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Warns whoever applies deployments of which the pods ask for Fenceline and would not do what is hoped for.
+    kubernetes.io/description: Warns about deployments whose pod template has invalid or ineffective Fenceline settings.
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2229,49 +2229,49 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
     - expression: variables.inject != '-'
-      message: 'its pods run without a token: what is said of fenceline.dev counts only with the label fenceline.dev/inject: "true" on the pod template'
+      message: 'its pods run without a token: fenceline.dev settings apply only with the label fenceline.dev/inject: "true" on the pod template'
     - expression: variables.inject in ['true', '-']
-      message: 'its pods will be refused: the label fenceline.dev/inject of the pod template must be "true" or "false"'
+      message: 'its pods will be rejected: the label fenceline.dev/inject of the pod template must be "true" or "false"'
     - expression: size(variables.resources) > 0
-      message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
+      message: "its pods will be rejected: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
-      message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
+      message: "its pods will be rejected: fenceline.dev/resources of the pod template is invalid: give 1 to 8 names of FencedResources, comma-separated"
     - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
-      message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
+      message: "its pods will be rejected: an annotation fenceline.dev/… of the pod template is unknown: check its spelling"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/gateway'].orValue('').split(',').map(name, name.trim()).filter(name, name != '').all(name, name in variables.resources)
-      message: "its pods will be refused: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
+      message: "its pods will be rejected: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
-      message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
+      message: "its pods will be rejected: fenceline.dev/on-loss of the pod template is invalid: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
-      message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+      message: "its pods will be rejected: fenceline.dev/wait of the pod template is invalid: give Block or Fail or Start or Skip"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
-      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
+      message: "its pods will be rejected: fenceline.dev/yield-after of the pod template is invalid: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
-      message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout of the pod template is invalid: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
-      message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout requires fenceline.dev/wait: Block: remove one of them"
     - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
-      message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
+      message: "its pods will be rejected: fenceline.dev/containers of the pod template is empty or names an unknown container: correct it, or remove it"
     - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
-      message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
+      message: "its pods will be rejected: fenceline.dev/wait: Skip wraps the command of each container: set command in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
-      message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
+      message: "its pods will be rejected: the label fenceline.dev/task of the pod template must name a FencedTask, and requires exactly the task's resource and a fenceline.dev/wait other than Start"
     - expression: object.metadata.?labels[?'fenceline.dev/task'].orValue('') in ['', variables.task]
-      message: "its pods are no attempts at the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
+      message: "its pods are not attempts of the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m').matches('^(?:(\\d{1,4})m|(\\d(?:\\.\\d{1,3})?))$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('10m')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('1000m')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-cpu of the pod template is not understood: give 10m to 1000m"
+      message: "its pods will be rejected: fenceline.dev/agent-cpu of the pod template is invalid: give 10m to 1000m"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
+      message: "its pods will be rejected: fenceline.dev/agent-memory of the pod template is invalid: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
+      message: "its pods will be rejected: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
-      message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
+      message: "its pods will be rejected: the agent runs on Linux. Remove the label fenceline.dev/inject"
     - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
       message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: variables.wait == 'Start' || object.spec.?replicas.orValue(1) <= 1
       message: "only one replica can hold the resource and the others wait without ever being ready: set replicas to 1, or fenceline.dev/wait to Start for hot standbys"
     - expression: variables.wait == 'Start' || !has(object.spec.strategy) || object.spec.strategy.?type.orValue('') == 'Recreate' || has(object.spec.strategy.rollingUpdate) && has(object.spec.strategy.rollingUpdate.maxSurge) && string(object.spec.strategy.rollingUpdate.maxSurge) in ['0', '0%']
-      message: "its rollout will not end: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or fenceline.dev/wait to Start"
+      message: "its rollout will deadlock: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or fenceline.dev/wait to Start"
 ---
 # Source: fenceline/templates/policies/warn-jobs.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
@@ -2282,7 +2282,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Warns whoever applies jobs of which the pods ask for Fenceline and would not do what is hoped for.
+    kubernetes.io/description: Warns about jobs whose pod template has invalid or ineffective Fenceline settings.
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2318,47 +2318,47 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
     - expression: variables.inject != '-'
-      message: 'its pods run without a token: what is said of fenceline.dev counts only with the label fenceline.dev/inject: "true" on the pod template'
+      message: 'its pods run without a token: fenceline.dev settings apply only with the label fenceline.dev/inject: "true" on the pod template'
     - expression: variables.inject in ['true', '-']
-      message: 'its pods will be refused: the label fenceline.dev/inject of the pod template must be "true" or "false"'
+      message: 'its pods will be rejected: the label fenceline.dev/inject of the pod template must be "true" or "false"'
     - expression: size(variables.resources) > 0
-      message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
+      message: "its pods will be rejected: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
-      message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
+      message: "its pods will be rejected: fenceline.dev/resources of the pod template is invalid: give 1 to 8 names of FencedResources, comma-separated"
     - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
-      message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
+      message: "its pods will be rejected: an annotation fenceline.dev/… of the pod template is unknown: check its spelling"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/gateway'].orValue('').split(',').map(name, name.trim()).filter(name, name != '').all(name, name in variables.resources)
-      message: "its pods will be refused: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
+      message: "its pods will be rejected: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
-      message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
+      message: "its pods will be rejected: fenceline.dev/on-loss of the pod template is invalid: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
-      message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+      message: "its pods will be rejected: fenceline.dev/wait of the pod template is invalid: give Block or Fail or Start or Skip"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
-      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
+      message: "its pods will be rejected: fenceline.dev/yield-after of the pod template is invalid: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
-      message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout of the pod template is invalid: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
-      message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout requires fenceline.dev/wait: Block: remove one of them"
     - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
-      message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
+      message: "its pods will be rejected: fenceline.dev/containers of the pod template is empty or names an unknown container: correct it, or remove it"
     - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
-      message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
+      message: "its pods will be rejected: fenceline.dev/wait: Skip wraps the command of each container: set command in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
-      message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
+      message: "its pods will be rejected: the label fenceline.dev/task of the pod template must name a FencedTask, and requires exactly the task's resource and a fenceline.dev/wait other than Start"
     - expression: object.metadata.?labels[?'fenceline.dev/task'].orValue('') in ['', variables.task]
-      message: "its pods are no attempts at the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
+      message: "its pods are not attempts of the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m').matches('^(?:(\\d{1,4})m|(\\d(?:\\.\\d{1,3})?))$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('10m')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('1000m')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-cpu of the pod template is not understood: give 10m to 1000m"
+      message: "its pods will be rejected: fenceline.dev/agent-cpu of the pod template is invalid: give 10m to 1000m"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
+      message: "its pods will be rejected: fenceline.dev/agent-memory of the pod template is invalid: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
+      message: "its pods will be rejected: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
-      message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
+      message: "its pods will be rejected: the agent runs on Linux. Remove the label fenceline.dev/inject"
     - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
       message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: object.spec.?podReplacementPolicy.orValue('') == 'Failed'
-      message: "a replacement would start, and wait, while the old pod is still ending: set podReplacementPolicy to Failed"
+      message: "a replacement would start, and wait, while the old pod is still terminating: set podReplacementPolicy to Failed"
     - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'
       message: "after a lost lease, a restart in place is delayed by the kubelet's back-off: set restartPolicy to Never, so that each attempt is a pod of its own"
 ---
@@ -2371,7 +2371,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Warns whoever applies statefulsets of which the pods ask for Fenceline and would not do what is hoped for.
+    kubernetes.io/description: Warns about statefulsets whose pod template has invalid or ineffective Fenceline settings.
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2407,43 +2407,43 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
     - expression: variables.inject != '-'
-      message: 'its pods run without a token: what is said of fenceline.dev counts only with the label fenceline.dev/inject: "true" on the pod template'
+      message: 'its pods run without a token: fenceline.dev settings apply only with the label fenceline.dev/inject: "true" on the pod template'
     - expression: variables.inject in ['true', '-']
-      message: 'its pods will be refused: the label fenceline.dev/inject of the pod template must be "true" or "false"'
+      message: 'its pods will be rejected: the label fenceline.dev/inject of the pod template must be "true" or "false"'
     - expression: size(variables.resources) > 0
-      message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
+      message: "its pods will be rejected: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
-      message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
+      message: "its pods will be rejected: fenceline.dev/resources of the pod template is invalid: give 1 to 8 names of FencedResources, comma-separated"
     - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
-      message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
+      message: "its pods will be rejected: an annotation fenceline.dev/… of the pod template is unknown: check its spelling"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/gateway'].orValue('').split(',').map(name, name.trim()).filter(name, name != '').all(name, name in variables.resources)
-      message: "its pods will be refused: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
+      message: "its pods will be rejected: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
-      message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
+      message: "its pods will be rejected: fenceline.dev/on-loss of the pod template is invalid: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
-      message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+      message: "its pods will be rejected: fenceline.dev/wait of the pod template is invalid: give Block or Fail or Start or Skip"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
-      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
+      message: "its pods will be rejected: fenceline.dev/yield-after of the pod template is invalid: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
-      message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout of the pod template is invalid: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
-      message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout requires fenceline.dev/wait: Block: remove one of them"
     - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
-      message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
+      message: "its pods will be rejected: fenceline.dev/containers of the pod template is empty or names an unknown container: correct it, or remove it"
     - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
-      message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
+      message: "its pods will be rejected: fenceline.dev/wait: Skip wraps the command of each container: set command in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
-      message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
+      message: "its pods will be rejected: the label fenceline.dev/task of the pod template must name a FencedTask, and requires exactly the task's resource and a fenceline.dev/wait other than Start"
     - expression: object.metadata.?labels[?'fenceline.dev/task'].orValue('') in ['', variables.task]
-      message: "its pods are no attempts at the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
+      message: "its pods are not attempts of the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m').matches('^(?:(\\d{1,4})m|(\\d(?:\\.\\d{1,3})?))$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('10m')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('1000m')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-cpu of the pod template is not understood: give 10m to 1000m"
+      message: "its pods will be rejected: fenceline.dev/agent-cpu of the pod template is invalid: give 10m to 1000m"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
+      message: "its pods will be rejected: fenceline.dev/agent-memory of the pod template is invalid: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
+      message: "its pods will be rejected: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
-      message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
+      message: "its pods will be rejected: the agent runs on Linux. Remove the label fenceline.dev/inject"
     - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
       message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: variables.wait == 'Start' || object.spec.?replicas.orValue(1) <= 1

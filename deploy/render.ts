@@ -1,6 +1,6 @@
 /**
- * `npm run render`: writes `deploy/install.yaml`, the chart with its defaults for those who do not use Helm. Takes the
- * `helm` of the PATH.
+ * `npm run render`: writes `deploy/install.yaml`, the chart with its defaults for installation without Helm. Uses
+ * `helm` from the PATH.
  */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -8,7 +8,7 @@ import path from "node:path";
 
 const root = path.join(import.meta.dirname, "..");
 
-const namespace = `# The chart with its defaults, by \`npm run render\`: change it there.
+const namespace = `# Generated from the chart's defaults by \`npm run render\`. Do not edit.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -21,7 +21,7 @@ metadata:
 
 export const chart = path.join(root, "charts/fenceline");
 
-/** What Helm renders of a chart with these further arguments. Throws with Helm's words where it refuses. */
+/** Runs `helm template` with extra arguments. Throws with Helm's error output on failure. */
 export const template = (helm: string, args: readonly string[] = [], from = chart): string =>
   execFileSync(helm, ["template", "fenceline", from, "-n", "fenceline-system", ...args], {
     encoding: "utf8",

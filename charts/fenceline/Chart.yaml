@@ -1,6 +1,6 @@
 apiVersion: v2
 name: fenceline
-description: Fencing tokens for Kubernetes, from the Lease to the resource that refuses a stale write
+description: Fencing tokens for Kubernetes, from the Lease to the resource that rejects stale writes
 type: application
 version: 0.1.0
 appVersion: 0.1.0

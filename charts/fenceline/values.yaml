@@ -24,7 +24,7 @@ port: 8443
 hostNetwork: false
 
 service:
-  # Of both Services: `SingleStack` (if empty), `PreferDualStack` or `RequireDualStack`.
+  # IP family policy of both Services: `SingleStack` (if empty), `PreferDualStack` or `RequireDualStack`.
   ipFamilyPolicy: ""
   # IP families of both Services, primary first. If empty, the cluster's default applies.
   ipFamilies: []

@@ -1,5 +1,5 @@
-# A step of an Argo Workflow that has `shop/orders` to itself, under the same labels and annotations as any pod. Its FencedResource
-# and RoleBinding are those of job.yaml.
+# An Argo Workflow step that holds `shop/orders`, using the same labels and annotations as any pod. Its FencedResource
+# and RoleBinding are in job.yaml.
 apiVersion: argoproj.io/v1alpha1
 kind: Workflow
 metadata: { generateName: import-, namespace: shop }
@@ -11,7 +11,7 @@ spec:
         labels: { fenceline.dev/inject: "true" }
         annotations:
           fenceline.dev/resources: orders
-          # Argo puts a container of its own beside it, which needs no token.
+          # Argo adds its own container, which needs no token.
           fenceline.dev/containers: main
       container:
         image: busybox:1

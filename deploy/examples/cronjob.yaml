@@ -1,4 +1,4 @@
-# A nightly report of which two never run at once, also when the last one hangs, or its node fell silent and came back:
+# A nightly report with one lease holder at a time, even if the previous run hangs or its node is partitioned.
 # `concurrencyPolicy` alone cannot promise that. Start one now: kubectl create job now --from=cronjob/report -n shop
 apiVersion: v1
 kind: Namespace
@@ -28,7 +28,7 @@ spec:
           labels: { fenceline.dev/inject: "true" }
           annotations:
             fenceline.dev/resources: report
-            # Yesterday's is still at it: this one ends with success, and its log says who is in the way.
+            # If the previous run still holds the lease, log the holder and exit successfully.
             fenceline.dev/wait: Skip
         spec:
           restartPolicy: Never

@@ -1,5 +1,5 @@
-# Two replicas, of which one works and the other stands by. `wait: Start` starts both at once, so a rolling update has no
-# gap and waits for nobody; each looks at its state before it does something.
+# One active replica and one standby. `wait: Start` starts both immediately, so a rolling update has no
+# gap and does not block. Each replica checks its lease state before doing work.
 apiVersion: v1
 kind: Namespace
 metadata: { name: shop }

@@ -1,4 +1,4 @@
-# A Job that has `shop/orders` to itself while it runs: kubectl apply -f job.yaml
+# A Job that holds `shop/orders` while it runs: kubectl apply -f job.yaml
 apiVersion: v1
 kind: Namespace
 metadata: { name: shop }
@@ -7,7 +7,7 @@ apiVersion: fenceline.dev/v1alpha1
 kind: FencedResource
 metadata: { name: orders, namespace: shop }
 ---
-# Whoever runs as this service account may hold the resources of the namespace.
+# Allows this ServiceAccount to acquire the resources in the namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: { name: orders-workers, namespace: shop }

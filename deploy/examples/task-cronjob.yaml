@@ -1,5 +1,5 @@
-# An import that goes on where the last one stopped: each Job of the CronJob is an attempt at the FencedTask. Two never count
-# at once, and one that was taken over from cannot finish for the other. Start one now:
+# A resumable import: each Job of the CronJob is an attempt of the FencedTask. Only one attempt is current,
+# and a superseded attempt cannot complete the task. Start one now:
 # kubectl create job import-now --from=cronjob/import -n shop
 apiVersion: v1
 kind: Namespace

@@ -1,5 +1,5 @@
-# Ten parcels to pack, each once, whatever becomes of the pods: one Job for each attempt, and the next one goes on where the
-# last one ended. Table, Secret and FencedResource are those of two-writers.yaml, whose Jobs would keep it waiting:
+# Packs ten parcels, each once, even if pods fail. Each attempt is a Job that resumes from the last checkpoint.
+# It uses the table, Secret and FencedResource of two-writers.yaml, whose Jobs must be deleted first:
 #
 #   kubectl delete job alice bob -n shop
 #   kubectl apply -f task.yaml
@@ -27,7 +27,7 @@ spec:
                 - |
                   token=$(cat "$FENCELINE_DIR/orders/token")
 
-                  # One transaction: all of it, or nothing.
+                  # These statements commit in one transaction.
                   sql() {
                     answer=$(psql "$DATABASE_URL" -qXAt -v VERBOSITY=verbose -c "$1" 2>&1) && return
                     echo "$ATTEMPT was refused with token $token:" $answer

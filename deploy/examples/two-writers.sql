@@ -1,4 +1,4 @@
--- The table of two-writers.yaml. It belongs to a role that does not log in, so that no worker can switch its guard off.
+-- The table of two-writers.yaml. Its owner is a NOLOGIN role, so workers cannot disable the guard.
 create role shop nologin;
 create role worker login password 'worker';
 create role issuer login password 'issuer';

@@ -1,4 +1,4 @@
-# Two Jobs that want to write to one row for ever, and a PostgreSQL that lets only the newest holder do it. Before:
+# Two Jobs keep writing to one row, and PostgreSQL accepts only the latest holder's writes. Setup:
 #
 #   psql "$ADMIN_URL" -f two-writers.sql
 #   FENCELINE_DATABASE_URL="$ADMIN_URL" fenceline guard install --resource shop/orders --table orders
@@ -13,7 +13,7 @@ kind: Role
 metadata: { name: orders-db, namespace: shop }
 rules: [{ apiGroups: [""], resources: [secrets], resourceNames: [orders-db], verbs: [get] }]
 ---
-# The controller tells the database of each grant, so it has to know where it is.
+# The controller needs the database URL to advance the high-water mark on each grant.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: { name: orders-db, namespace: shop }
@@ -42,7 +42,7 @@ kind: ConfigMap
 metadata: { name: writer, namespace: shop }
 data:
   write.sh: |
-    # Reads its token once and never hears of its loss. Told to end, it still saves what it has in hand.
+    # Reads its token once and never checks for lease loss. On SIGTERM it attempts one last write.
     token=$(cat "$FENCELINE_DIR/orders/token")
 
     write() {

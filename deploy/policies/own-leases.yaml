@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Fenceline's own accounts write no Lease but those of fenced resources and the one by which a leader is elected.
+    kubernetes.io/description: Fenceline's accounts write only the Leases of fenced resources and the leader election Lease.
 spec:
   failurePolicy: Fail
   matchConstraints:

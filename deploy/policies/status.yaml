@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: What was seen is written by Fenceline alone.
+    kubernetes.io/description: Only Fenceline writes the status of its custom resources.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -26,7 +26,7 @@ spec:
       expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
   validations:
     - expression: variables.ours
-      message: "status is written by Fenceline alone: change spec instead"
+      message: "status is written only by Fenceline: change spec instead"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

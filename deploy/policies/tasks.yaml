@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: "A FencedTask lends nobody more than he has: Fenceline makes its Jobs, so whoever says what they run must be allowed to create Jobs there."
+    kubernetes.io/description: "Prevents privilege escalation: Fenceline creates a task's Jobs, so setting jobTemplate requires permission to create Jobs in the namespace."
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -22,8 +22,8 @@ spec:
           - fencedtasks
   validations:
     - expression: "!has(object.spec.jobTemplate) || oldObject != null && has(oldObject.spec.jobTemplate) && object.spec.jobTemplate == oldObject.spec.jobTemplate || authorizer.group('batch').resource('jobs').namespace(object.metadata.namespace).check('create').allowed()"
-      messageExpression: "request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', so he may not say in spec.jobTemplate what they run: ask for the right to create them'"
-      message: whoever sets spec.jobTemplate must be allowed to create Jobs in its namespace
+      messageExpression: "request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', which setting spec.jobTemplate requires: request create permission on Jobs'"
+      message: setting spec.jobTemplate requires permission to create Jobs in the namespace
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Warns whoever applies deployments of which the pods ask for Fenceline and would not do what is hoped for.
+    kubernetes.io/description: Warns about deployments whose pod template has invalid or ineffective Fenceline settings.
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -42,49 +42,49 @@ spec:
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/containers'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
   validations:
     - expression: variables.inject != '-'
-      message: 'its pods run without a token: what is said of fenceline.dev counts only with the label fenceline.dev/inject: "true" on the pod template'
+      message: 'its pods run without a token: fenceline.dev settings apply only with the label fenceline.dev/inject: "true" on the pod template'
     - expression: variables.inject in ['true', '-']
-      message: 'its pods will be refused: the label fenceline.dev/inject of the pod template must be "true" or "false"'
+      message: 'its pods will be rejected: the label fenceline.dev/inject of the pod template must be "true" or "false"'
     - expression: size(variables.resources) > 0
-      message: "its pods ask for Fenceline and will be refused: name the resources in the annotation fenceline.dev/resources of the pod template"
+      message: "its pods will be rejected: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
-      message: "its pods will be refused: fenceline.dev/resources of the pod template is not understood: give 1 to 8 names of FencedResources, comma-separated"
+      message: "its pods will be rejected: fenceline.dev/resources of the pod template is invalid: give 1 to 8 names of FencedResources, comma-separated"
     - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
-      message: "its pods will be refused: an annotation fenceline.dev/… of the pod template is not known, is it misspelt?"
+      message: "its pods will be rejected: an annotation fenceline.dev/… of the pod template is unknown: check its spelling"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/gateway'].orValue('').split(',').map(name, name.trim()).filter(name, name != '').all(name, name in variables.resources)
-      message: "its pods will be refused: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
+      message: "its pods will be rejected: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
-      message: "its pods will be refused: fenceline.dev/on-loss of the pod template is not understood: give Terminate or Report"
+      message: "its pods will be rejected: fenceline.dev/on-loss of the pod template is invalid: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
-      message: "its pods will be refused: fenceline.dev/wait of the pod template is not understood: give Block or Fail or Start or Skip"
+      message: "its pods will be rejected: fenceline.dev/wait of the pod template is invalid: give Block or Fail or Start or Skip"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never') == 'Never' || variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/yield-after'].orValue('Never')) <= 604800
-      message: "its pods will be refused: fenceline.dev/yield-after of the pod template is not understood: give whole seconds from 1 to 604800, or Never"
+      message: "its pods will be rejected: fenceline.dev/yield-after of the pod template is invalid: give whole seconds from 1 to 604800, or Never"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1').matches('^[1-9]\\d{0,5}$') && int(variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('1')) <= 604800
-      message: "its pods will be refused: fenceline.dev/wait-timeout of the pod template is not understood: give whole seconds from 1 to 604800"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout of the pod template is invalid: give whole seconds from 1 to 604800"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait-timeout'].orValue('') == '' || variables.wait == 'Block'
-      message: "its pods will be refused: fenceline.dev/wait-timeout goes with fenceline.dev/wait: Block: remove one of them"
+      message: "its pods will be rejected: fenceline.dev/wait-timeout requires fenceline.dev/wait: Block: remove one of them"
     - expression: "!('fenceline.dev/containers' in variables.template.?metadata.?annotations.orValue({})) || size(variables.covered) > 0 && variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))"
-      message: "its pods will be refused: fenceline.dev/containers of the pod template names a container that is not there, or none: correct it, or remove it"
+      message: "its pods will be rejected: fenceline.dev/containers of the pod template is empty or names an unknown container: correct it, or remove it"
     - expression: variables.wait != 'Skip' || variables.template.spec.?restartPolicy.orValue('Always') != 'Always' && variables.template.spec.containers.all(c, has(c.command) || c.name in variables.proxies) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')
-      message: "its pods will be refused: fenceline.dev/wait: Skip holds back the command of each container: name it in each, and set restartPolicy to Never"
+      message: "its pods will be rejected: fenceline.dev/wait: Skip wraps the command of each container: set command in each, and set restartPolicy to Never"
     - expression: variables.task == '' || variables.task.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && size(variables.task) <= 52 && size(variables.resources) == 1 && variables.wait != 'Start'
-      message: "its pods will be refused: the label fenceline.dev/task of the pod template names a FencedTask, and goes with the one resource of the task and another fenceline.dev/wait than Start"
+      message: "its pods will be rejected: the label fenceline.dev/task of the pod template must name a FencedTask, and requires exactly the task's resource and a fenceline.dev/wait other than Start"
     - expression: object.metadata.?labels[?'fenceline.dev/task'].orValue('') in ['', variables.task]
-      message: "its pods are no attempts at the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
+      message: "its pods are not attempts of the FencedTask that its own label fenceline.dev/task names: put the label on the pod template"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m').matches('^(?:(\\d{1,4})m|(\\d(?:\\.\\d{1,3})?))$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('10m')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-cpu'].orValue('10m')).compareTo(quantity('1000m')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-cpu of the pod template is not understood: give 10m to 1000m"
+      message: "its pods will be rejected: fenceline.dev/agent-cpu of the pod template is invalid: give 10m to 1000m"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi').matches('^(\\d{1,3})Mi$') && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('48Mi')) >= 0 && quantity(variables.template.?metadata.?annotations[?'fenceline.dev/agent-memory'].orValue('48Mi')).compareTo(quantity('512Mi')) <= 0
-      message: "its pods will be refused: fenceline.dev/agent-memory of the pod template is not understood: give 48Mi to 512Mi"
+      message: "its pods will be rejected: fenceline.dev/agent-memory of the pod template is invalid: give 48Mi to 512Mi"
     - expression: "!variables.template.spec.?hostNetwork.orValue(false)"
-      message: "its pods will be refused: on the host's network agent ports would conflict. Remove hostNetwork"
+      message: "its pods will be rejected: on the host's network agent ports would conflict. Remove hostNetwork"
     - expression: "!(variables.template.spec.?os.?name.orValue('') == 'windows' || variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows')"
-      message: "its pods will be refused: the agent runs on Linux. Remove the label fenceline.dev/inject"
+      message: "its pods will be rejected: the agent runs on Linux. Remove the label fenceline.dev/inject"
     - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
       message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
     - expression: variables.wait == 'Start' || object.spec.?replicas.orValue(1) <= 1
       message: "only one replica can hold the resource and the others wait without ever being ready: set replicas to 1, or fenceline.dev/wait to Start for hot standbys"
     - expression: variables.wait == 'Start' || !has(object.spec.strategy) || object.spec.strategy.?type.orValue('') == 'Recreate' || has(object.spec.strategy.rollingUpdate) && has(object.spec.strategy.rollingUpdate.maxSurge) && string(object.spec.strategy.rollingUpdate.maxSurge) in ['0', '0%']
-      message: "its rollout will not end: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or fenceline.dev/wait to Start"
+      message: "its rollout will deadlock: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or fenceline.dev/wait to Start"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,4 +1,4 @@
-# What the controller and the coordinator may do: no wildcards, no writing of pods, no Secret but the own certificate's.
+# Permissions of the controller and coordinator: no wildcards, no pod writes, and no reads of Secrets except their TLS Secret.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -22,7 +22,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Deleting one is left to people, who confirm it.
+  # No delete: only an operator deletes a sequence, with confirmation.
   - apiGroups: [fenceline.dev]
     resources: [fencedsequences]
     verbs: [get, list, watch, create]
@@ -45,7 +45,7 @@ rules:
     resources: [namespaces]
     resourceNames: [kube-system]
     verbs: [get]
-  # Whom to trust when pods are injected.
+  # The controller maintains the webhook's caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
     resourceNames: [inject.fenceline.dev]
@@ -66,7 +66,7 @@ subjects:
     name: fenceline-controller
     namespace: fenceline-system
 ---
-# Of the namespaces that are served: all, unless the chart's `watchNamespaces` names some.
+# Permissions in the served namespaces: all, unless the chart sets `watchNamespaces`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -74,7 +74,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Who owns what. Deleting is left to people. A policy keeps the other Leases of the cluster out of reach.
+  # Leases record ownership. Only operators delete them, and a policy denies writes to unrelated Leases.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update]
@@ -96,11 +96,11 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
-  # The attempts at FencedTasks. A policy keeps all other Jobs out of reach.
+  # Jobs run the attempts of FencedTasks. A policy denies writes to unrelated Jobs.
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
-  # Whom the pods of a namespace with FencedResources trust.
+  # The CA bundle for agents, published in each namespace with FencedResources.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [fenceline-ca]
@@ -124,7 +124,7 @@ subjects:
     name: fenceline-controller
     namespace: fenceline-system
 ---
-# The serving certificate and our own authority, where they are kept in a Secret of this name.
+# Access to the Secret with the serving certificate and the CA.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -137,11 +137,11 @@ rules:
     resources: [secrets]
     resourceNames: [fenceline-tls]
     verbs: [get, update]
-  # A name cannot be given for what does not exist yet.
+  # RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]
-  # Who of the replicas leads.
+  # Leader election.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [controller.fenceline.dev]

@@ -1,4 +1,4 @@
-# What people get through the usual roles: `view` sees, `edit` changes and acquires, `admin` also takes away.
+# Aggregated into the default roles: `view` reads, `edit` changes and acquires, `admin` also force-releases.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -41,7 +41,7 @@ rules:
     resources: [fencedresources]
     verbs: [force, reconcile]
 ---
-# For service accounts: to hold every resource of the namespace it is bound in. A Role of your own may name single ones.
+# Lets a ServiceAccount acquire every resource in the bound namespace. To restrict it, use a Role with resourceNames.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

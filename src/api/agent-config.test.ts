@@ -29,7 +29,7 @@ const env = {
 };
 
 describe("the agent's environment", () => {
-  it("has defaults for all that may be left out; resources are sorted, each once", () => {
+  it("applies defaults, and sorts and deduplicates resources", () => {
     expect(readAgentConfig(env)).toEqual({
       server: "https://fenceline.fenceline-system.svc:8443",
       namespace: "shop",
@@ -50,7 +50,7 @@ describe("the agent's environment", () => {
     });
   });
 
-  it("takes what is given, and an empty text for nothing", () => {
+  it("uses explicit values and treats an empty string as unset", () => {
     const more = { FENCELINE_WAIT: "Fail", FENCELINE_WAIT_TIMEOUT: "30", FENCELINE_ON_LOSS: "" };
     expect(readAgentConfig({ ...env, ...more })).toMatchObject({
       wait: "Fail",
@@ -74,9 +74,9 @@ describe("the agent's environment", () => {
     ["FENCELINE_PROBE_PORT", "70000"],
     ["FENCELINE_LOG_LEVEL", "trace"],
     ["FENCELINE_TASK", "Import"],
-    // Two resources.
+    // Invalid because the environment lists two resources.
     ["FENCELINE_TASK", "import"],
-  ])("names the variable that cannot be used: %s=%s", (name, value) => {
+  ])("names the invalid variable for %s=%s", (name, value) => {
     expect(() => readAgentConfig({ ...env, [name]: value })).toThrow(
       expect.objectContaining({ message: expect.stringContaining(name) }),
     );
@@ -84,32 +84,32 @@ describe("the agent's environment", () => {
   });
 });
 
-describe("an attempt at a task", () => {
+describe("a task attempt", () => {
   const one = { ...env, FENCELINE_RESOURCES: "orders", FENCELINE_TASK: "import", FENCELINE_LABEL: "pod-1" };
 
-  it("has the name of the pod's Job, else that of the pod", () => {
+  it("is named after the pod's Job, or else after the pod", () => {
     expect(readAgentConfig(one).task).toEqual({ name: "shop/import", id: "pod-1" });
     expect(readAgentConfig({ ...one, FENCELINE_TASK_ATTEMPT: "import-1" }).task?.id).toBe("import-1");
   });
 
-  it("does not begin before it holds the resource", () => {
+  it("rejects the Start wait mode", () => {
     expect(() => readAgentConfig({ ...one, FENCELINE_WAIT: "Start" })).toThrow("FENCELINE_TASK=import");
   });
 });
 
 describe("the resources of a pod", () => {
-  it.each(["", " , ", "Orders", "a/b", "../etc", "..", ".", "-a", "a".repeat(254)])("refuses %j", (text) => {
+  it.each(["", " , ", "Orders", "a/b", "../etc", "..", ".", "-a", "a".repeat(254)])("rejects %j", (text) => {
     expect(() => readResources(text)).toThrow(AgentConfigError);
   });
 
-  it("are 8 at most", () => {
+  it("are limited to 8", () => {
     expect(readResources("h,g,f,e,d,c,b,a")).toHaveLength(8);
     expect(() => readResources("i,h,g,f,e,d,c,b,a")).toThrow("9 resources");
   });
 });
 
-describe("the surface that users meet", () => {
-  it("has the names of the reference", () => {
+describe("the agent's public names", () => {
+  it("match the documented values", () => {
     expect([agentContainer, gateContainer]).toEqual(["fenceline-agent", "fenceline-gate"]);
     expect([agentArgs, gateArgs]).toEqual([["agent"], ["agent", "gate"]]);
     expect([localPort, probePort]).toEqual([7473, 7474]);

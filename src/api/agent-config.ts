@@ -6,38 +6,38 @@ import type { Environment } from "./environment.ts";
 
 export { agentContainer, gateContainer } from "../core/pod-roles.ts";
 
-/** With which the agent of an attempt at a task ends where its resource was lost: the work does not count, whatever the app ends with. */
+/** Exit code of a task attempt's agent after lease loss. It invalidates the attempt regardless of the app's exit code. */
 export const lostExitCode = 122;
 
 /** Arguments of the image's entry point. */
 export const agentArgs = ["agent"] as const;
 export const gateArgs = ["agent", "gate"] as const;
 
-/** On 127.0.0.1: for the app. */
+/** The application's API port, bound to 127.0.0.1. */
 export const localPort = 7473;
-/** On every address: health only, for the kubelet. */
+/** The port for kubelet probes, bound to all addresses. */
 export const probePort = 7474;
 /** On 127.0.0.1: the gateway base URL of the first grant. Later grants use higher ports. */
 export const firstGatewayPort = 27_475;
 
 export const probePaths = {
-  /** Answers when the app may start, and not before. */
+  /** Succeeds only once the application may start. */
   startup: "/startupz",
-  /** 503 when one of the pod's rights is lost, or the wait for them failed. */
+  /** Returns 503 if one of the pod's leases is lost or could not be acquired. */
   live: "/livez",
 } as const;
 
 /** Called by postStart: a container that starts for a second time begins a new attempt after a loss. */
 export const startedPath = (container: string): string => `/started/${container}`;
 
-/** Shared with the app, which has it read-only: a folder per resource. */
+/** Mounted read-only in the application, with one directory per resource. */
 export const appDir = "/var/run/fenceline";
 /**
- * In {@link appDir}, where the pod skips its turn: one line that says why. Its containers end with success then. No resource is
- * called like this: names have no underscore.
+ * Created in {@link appDir} when the pod skips its run, with the reason on one line. Its containers then exit 0. The
+ * underscore prevents a collision with a resource name.
  */
 export const skippedFile = "pod_skipped";
-/** The agent's own emptyDir: attempt, token and deadline, so that a restarted agent can judge its right. */
+/** The agent's private emptyDir. It stores attempt, token and deadline, so a restarted agent can evaluate its lease. */
 export const stateDir = "/var/lib/fenceline";
 
 /** The start gate's mount point, and the link in its volume that containers mount by `subPath`. */
@@ -54,7 +54,7 @@ export interface ProbeTarget {
 export const probeVariable = (container: string): string =>
   `FENCELINE_LIVENESS_${container.toUpperCase().replaceAll("-", "_")}`;
 
-/** What an app finds in its environment. */
+/** Environment variables injected into the application. */
 export const appEnv = {
   dir: "FENCELINE_DIR",
   agentUrl: "FENCELINE_AGENT_URL",
@@ -65,11 +65,11 @@ export const waits = ["Block", "Fail", "Start", "Skip"] as const;
 export type Wait = (typeof waits)[number];
 export const lossActions = ["Terminate", "Report"] as const;
 export type LossAction = (typeof lossActions)[number];
-/** Most resources of one pod. */
+/** Maximum number of resources per pod. */
 export const resourcesMax = 8;
-/** Longest value of a checkpoint, in bytes. */
+/** Maximum size of a checkpoint value. */
 export const checkpointMaxBytes = 16_384;
-/** Longest body that carries one: JSON may write each byte as six. */
+/** Maximum size of a checkpoint request. JSON escaping can expand each byte to six. */
 export const checkpointBodyMax = 6 * checkpointMaxBytes + 1024;
 
 /** The agent's environment. Those without a default are required. */
@@ -78,19 +78,19 @@ export const agentEnv = {
   server: "FENCELINE_SERVER",
   /** The pod's namespace (`fieldRef: metadata.namespace`). */
   namespace: "FENCELINE_NAMESPACE",
-  /** Names in that namespace, separated by commas: 1 … 8. */
+  /** One to eight resource names in the pod's namespace, separated by commas. */
   resources: "FENCELINE_RESOURCES",
   /** One of {@link waits}; default `Block`. */
   wait: "FENCELINE_WAIT",
-  /** Whole seconds, 1 … 604800; left out: for as long as it takes. */
+  /** Whole seconds, 1 … 604800. Default: no timeout. */
   waitTimeout: "FENCELINE_WAIT_TIMEOUT",
   /** One of {@link lossActions}; default `Terminate`. */
   onLoss: "FENCELINE_ON_LOSS",
-  /** What people see as the holder's name: the pod's (`fieldRef: metadata.name`). */
+  /** The holder's display name: the pod name (`fieldRef: metadata.name`). */
   label: "FENCELINE_LABEL",
-  /** The FencedTask that the pod is an attempt at; left out: none. Goes with one resource, and not with `Start`. */
+  /** The pod's FencedTask, if any. Requires exactly one resource and a wait mode other than `Start`. */
   task: "FENCELINE_TASK",
-  /** What the task calls the attempt: the name of the pod's Job; default: the pod's own. */
+  /** The task attempt's ID: the name of the pod's Job. Default: the pod name. */
   taskAttempt: "FENCELINE_TASK_ATTEMPT",
   /** The projected token with audience `fenceline`. */
   tokenFile: "FENCELINE_TOKEN_FILE",
@@ -121,13 +121,13 @@ export const agentEnv = {
 export interface AgentConfig {
   server: string;
   namespace: string;
-  /** Sorted, without repetition. */
+  /** Sorted and deduplicated. */
   resources: readonly string[];
   wait: Wait;
   waitTimeoutMs: number | undefined;
   onLoss: LossAction;
   label: string | undefined;
-  /** `namespace/name` of the task, and what it calls this attempt. */
+  /** The task's `namespace/name` and this attempt's ID. */
   task: { name: string; id: string | undefined } | undefined;
   tokenFile: string;
   caFile: string;
@@ -135,7 +135,7 @@ export interface AgentConfig {
   stateDir: string;
   startGateDir: string | undefined;
   optedIn: boolean;
-  /** By {@link probeVariable}. */
+  /** Keyed by {@link probeVariable}. */
   probeTargets: ReadonlyMap<string, ProbeTarget | null>;
   localPort: number;
   probePort: number;
@@ -143,14 +143,17 @@ export interface AgentConfig {
   logLevel: "debug" | "info" | "warn" | "error";
 }
 
-/** What in the environment cannot be used, in one line. */
+/** An environment variable is missing or invalid. */
 export class AgentConfigError extends Error {}
 
 const label = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
-/** Name of a resource, as Kubernetes lets objects be called. */
+/** A Kubernetes object name (RFC 1123 subdomain). */
 export const subdomain = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/;
 
-/** The names of a list, sorted and each once; throws an {@link AgentConfigError} that names the one that is none. */
+/**
+ * Parses a comma-separated list into sorted, unique resource names.
+ * @throws AgentConfigError if a name or the number of names is invalid.
+ */
 export const readResources = (text: string): string[] => {
   const names = [...new Set(text.split(",").map((name) => name.trim()))]
     .filter((name) => name !== "")
@@ -158,7 +161,7 @@ export const readResources = (text: string): string[] => {
   const odd = names.find((name) => name.length > 253 || !subdomain.test(name));
   if (odd !== undefined)
     throw new AgentConfigError(
-      `${odd.slice(0, 80)} is no name of a resource: give lower-case letters, digits, dots and dashes`,
+      `${odd.slice(0, 80)} is not a valid resource name: give lower-case letters, digits, dots and dashes`,
     );
   if (names.length === 0 || names.length > resourcesMax)
     throw new AgentConfigError(`${names.length} resources: give 1 to ${resourcesMax} names, comma-separated`);
@@ -205,14 +208,14 @@ export const readAgentConfig = (env: Environment): AgentConfig => {
     throw new AgentConfigError(`${agentEnv.server}=${server}: give https://host:port`);
   const namespace = required(agentEnv.namespace);
   if (!label.test(namespace))
-    throw new AgentConfigError(`${agentEnv.namespace}=${namespace} is no namespace`);
+    throw new AgentConfigError(`${agentEnv.namespace}=${namespace} is not a valid namespace`);
   const wait = oneOf(agentEnv.wait, waits, "Block");
   const seconds = whole(agentEnv.waitTimeout, 1, 604_800);
   const resources = readResources(required(agentEnv.resources));
   const task = given(agentEnv.task);
   if (task !== undefined && (!subdomain.test(task) || resources.length > 1 || wait === "Start"))
     throw new AgentConfigError(
-      `${agentEnv.task}=${task}: give the name of a FencedTask, one resource, and another ${agentEnv.wait} than Start`,
+      `${agentEnv.task}=${task}: give the name of a FencedTask, one resource, and a ${agentEnv.wait} other than Start`,
     );
   return {
     server,

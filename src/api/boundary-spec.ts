@@ -29,16 +29,16 @@ export const boundarySpec = z
       .enum(["OnGrant", "OnFirstWrite"])
       .default("OnGrant")
       .describe(
-        "When older tokens die: OnGrant (default), before a grant is answered; or OnFirstWrite, with the new holder's first write.",
+        "When older tokens become stale: OnGrant (default), before the grant is returned; or OnFirstWrite, at the new holder's first write.",
       ),
     ...boundarySections,
   })
   .meta({
-    description: "The place where an effect becomes durable and where tokens are compared.",
+    description: "The system that makes writes durable and checks their fencing tokens.",
     ...rules(
       ...boundaryTypes.map((type) => ({
         rule: `(self.type == '${type}') == has(self.${type.toLowerCase()})`,
-        message: `goes with type: ${type}, which needs it: set both or neither`,
+        message: `must be set if and only if type is ${type}: set both or neither`,
         fieldPath: `.${type.toLowerCase()}`,
       })),
     ),
@@ -46,5 +46,8 @@ export const boundarySpec = z
 
 export type BoundarySpec = z.infer<typeof boundarySpec>;
 
-/** Reads the text of the boundary of a resource, as it stands in its specification. Throws a ZodError on any other. */
+/**
+ * Parses the JSON of `spec.boundary`.
+ * @throws SyntaxError or ZodError if it is invalid.
+ */
 export const parseBoundary = (text: string): BoundarySpec => boundarySpec.parse(JSON.parse(text));

@@ -1,6 +1,6 @@
 /**
- * What `fenceline doctor` looks at. Its codes are those of conditions, events, alerts and reference pages, too, all taken
- * from this list. A code never changes its meaning.
+ * The checks of `fenceline doctor`. Conditions, events, alerts and reference pages take their codes from this list. A
+ * code never changes its meaning.
  */
 import type { ConditionType, EventReason, reconciliationCondition, taskConditionTypes } from "./names.ts";
 
@@ -8,94 +8,94 @@ type AnyCondition = ConditionType | typeof reconciliationCondition.type | (typeo
 
 interface CheckText {
   group: string;
-  /** What is so where all is well. */
+  /** Describes the healthy state. */
   title: string;
-  /** What is read for it. */
+  /** The data that the check reads. */
   reads: string;
-  /** Conditions whose message begins with the code, while they say that it is not so. */
+  /** Conditions whose message starts with this code while they report a problem. */
   conditions?: readonly AnyCondition[];
-  /** Events that begin with it. */
+  /** Events whose message starts with this code. */
   events?: readonly EventReason[];
-  /** With `--pre`, always, with `--as`, or with `--database-url-file`; left out: without `--pre`. */
+  /** When the check runs: with `--pre`, always, with `--as`, or with `--database-url-file`. Default: without `--pre`. */
   when?: "before" | "always" | "worker" | "database";
 }
 
 export const checks = {
   FL001: {
     group: "Cluster",
-    title: "the API server answers, in a version that Fenceline runs on",
+    title: "the API server is reachable and its version is supported",
     reads: "`/version`",
     when: "always",
   },
   FL002: {
     group: "Cluster",
-    title: "you may install Fenceline",
-    reads: "your own rights",
+    title: "you have permission to install Fenceline",
+    reads: "your own permissions",
     when: "before",
   },
   FL003: {
     group: "Cluster",
     title: "the clocks of nodes, coordinators and this machine agree with the API server's",
-    reads: "when Leases were written, and by which clock",
+    reads: "Lease timestamps",
     when: "always",
   },
   FL004: {
     group: "Installation",
-    title: "the definitions are there, with all fields that this version knows",
+    title: "the CRDs are installed and have every field of this version",
     reads: "CustomResourceDefinitions",
   },
   FL005: {
     group: "Installation",
-    title: "the admission policies are in force, as this version has them",
+    title: "the admission policies are enforced and match this version",
     reads: "ValidatingAdmissionPolicies and their bindings",
   },
   FL006: {
     group: "Installation",
-    title: "the controller has its rights",
+    title: "the controller has the required permissions",
     reads: "SubjectAccessReviews for its service account",
   },
   FL007: {
     group: "Installation",
-    title: "a replica of the controller is ready, at every kind of address that its Service has",
+    title: "a controller replica is ready for each IP family of its Service",
     reads: "Service and EndpointSlices",
   },
   FL008: {
     group: "Installation",
-    title: "the webhook is there, and the API server trusts its certificate",
+    title: "the webhook is registered, and the API server trusts its certificate",
     reads: "the webhook's configuration, certificates in the Secret `fenceline-tls`",
   },
   FL009: {
     group: "Installation",
-    title: "the worker may hold resources of its namespace",
+    title: "the worker may acquire resources in its namespace",
     reads: "SubjectAccessReviews for that service account",
     when: "worker",
   },
   FL010: {
     group: "Resources",
-    title: "nothing in a resource's own spec keeps others from it",
+    title: "no resource is suspended or has an invalid spec",
     reads: "FencedResources",
     conditions: ["Ready"],
   },
   FL011: {
     group: "Resources",
-    title: "nobody waits for what is free",
+    title: "no free resource has waiters",
     reads: "FencedResources and their Leases",
   },
   FL012: {
     group: "Resources",
-    title: "every resource has its Lease, as Fenceline wrote it",
+    title: "every resource has a Lease written only by Fenceline",
     reads: "labels and managed fields of Leases",
     conditions: ["LeaseBound"],
   },
   FL013: {
     group: "Resources",
-    title: "every sequence of tokens is there, and no copy",
+    title: "every token sequence exists and is not a restored copy",
     reads: "FencedSequences",
     conditions: ["TokensConsistent"],
   },
   FL014: {
     group: "Resources",
-    title: "no effect outside and no task waits for a person",
+    title: "no side effect or task needs an operator",
     reads: "FencedResources and FencedTasks",
     conditions: ["NeedsReconciliation", "Complete"],
     events: [
@@ -110,31 +110,31 @@ export const checks = {
   },
   FL015: {
     group: "Installation",
-    title: "the API server reaches the webhook, and lets pods with an agent in",
-    reads: "its answer to a pod that is not kept (`--dry-run=server`), in each namespace with resources",
+    title: "the API server reaches the webhook and admits injected pods",
+    reads: "a dry-run pod creation (`--dry-run=server`), in each namespace with resources",
   },
   FL016: {
     group: "Resources",
-    title: "workers may write to guarded tables, and show a token",
-    reads: "rights of logins in the database",
+    title: "workers may write to guarded tables and present a token",
+    reads: "privileges of database roles",
     when: "database",
   },
   FL017: {
     group: "Installation",
-    title: "installation and command are of one version, but for the patch",
+    title: "the installation and the CLI have the same minor version",
     reads: "labels of the Service",
   },
   FL018: {
     group: "Resources",
-    title: "every boundary that a resource names refuses stale writes",
+    title: "every configured boundary rejects stale writes",
     reads: "FencedResources",
     conditions: ["BoundaryGuarded"],
     events: ["BoundaryClosed"],
   },
   FL019: {
     group: "Resources",
-    title: "no earlier holder goes on writing",
-    reads: "when boundaries last refused a stale write",
+    title: "no previous holder is still writing",
+    reads: "when boundaries last rejected a stale write",
     events: ["StaleWriteRejected"],
   },
   FL020: {
@@ -157,11 +157,11 @@ const byEvent = codesOf(({ events }) => events);
 export const codeOfCondition = (type: string): CheckCode | undefined => byCondition.get(type);
 export const codeOfEvent = (reason: EventReason): CheckCode | undefined => byEvent.get(reason);
 
-/** In front, for some messages end with a command that people copy. */
+/** The code is a prefix because some messages end with a command that users copy. */
 export const withCode = (code: CheckCode | undefined, message: string): string =>
   code === undefined ? message : `[${code}] ${message}`;
 
-/** Undoes {@link withCode}. Controllers of before wrote no codes. */
+/** Inverse of {@link withCode}. Messages from older controllers have no code. */
 export const splitCode = (text: string): { code: string | undefined; message: string } => {
   const [, code, message = text] = /^\[(FL\d{3})\] ([^]*)$/.exec(text) ?? [];
   return { code, message };

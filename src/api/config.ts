@@ -1,10 +1,10 @@
-/** Configuration of `fenceline controller`: one YAML file, strict, so that a misspelt name is refused and not ignored. */
+/** The YAML configuration of `fenceline controller`. The schema is strict, so misspelled keys are rejected. */
 import { z } from "zod";
 import { cpuMessage, memoryMessage, readCpu, readMemory } from "./injection.ts";
 import { systemNamespace } from "./names.ts";
 import { namespaceText } from "./text.ts";
 
-/** A machine without IPv6 binds those of IPv4 instead. */
+/** Falls back to all IPv4 addresses on a host without IPv6. */
 const everyAddress = "::";
 
 const address = (port: number) =>
@@ -14,7 +14,7 @@ const address = (port: number) =>
         .string()
         .min(1)
         .default(everyAddress)
-        .describe("Address to bind; default: all, of IPv6 and of IPv4."),
+        .describe("Address to bind. Default: all IPv6 and IPv4 addresses."),
       port: z
         .int()
         .min(0)
@@ -38,7 +38,7 @@ export const databaseFiles = z
     error: "a client certificate needs both certFile and keyFile",
   });
 
-/** A quantity as people write it, read into a number. */
+/** Parses a quantity string into a number. */
 const quantity = (read: (text: string) => number | undefined, error: string) =>
   z.string({ error }).transform((text, context) => {
     const value = read(text);
@@ -49,27 +49,24 @@ const quantity = (read: (text: string) => number | undefined, error: string) =>
 
 const managed = z
   .strictObject({
-    names: z
-      .array(z.string().min(1).max(253))
-      .min(1)
-      .describe("DNS names and addresses under which the API is asked: those of the Service."),
+    names: z.array(z.string().min(1).max(253)).min(1).describe("DNS names and IP addresses of the Service."),
     servingSeconds: z
       .int()
       .min(5)
       .default(90 * 86_400)
-      .describe("Life of a serving certificate; signed anew at two thirds."),
+      .describe("Lifetime of a serving certificate. It is renewed after two thirds."),
     authoritySeconds: z
       .int()
       .min(10)
       .default(365 * 86_400)
-      .describe("Life of an authority; its successor is announced at two thirds."),
+      .describe("Lifetime of a CA. Its successor is published after two thirds."),
   })
-  .describe("Left out: somebody else, as cert-manager, keeps the Secret and the webhook's caBundle.");
+  .describe("If unset, another tool, such as cert-manager, manages the Secret and the webhook's caBundle.");
 
 const serverMessage = "give https://host:port of the coordinator's Service";
 
 const injection = z.strictObject({
-  image: z.string().min(1).max(512).describe("Of the agent: this same image."),
+  image: z.string().min(1).max(512).describe("Agent image, the same as the controller's."),
   imagePullPolicy: z.enum(["Always", "IfNotPresent", "Never"]).default("IfNotPresent"),
   server: z
     .string()
@@ -80,26 +77,26 @@ const injection = z.strictObject({
     .regex(/^https:\/\/[^/@?#\s]+$/, { error: "give https://host:port of the gateway" })
     .optional()
     .describe("Where agents find the gateway. If unset, pods that request a gateway base URL are rejected."),
-  cpu: quantity(readCpu, cpuMessage).prefault("20m").describe("What an agent requests."),
+  cpu: quantity(readCpu, cpuMessage).prefault("20m").describe("CPU request of an agent."),
   memory: quantity(readMemory, memoryMessage)
     .prefault("96Mi")
-    .describe("What an agent requests, and its limit."),
-  logLevel: z.enum(["debug", "info", "warn", "error"]).default("info").describe("Of the agents."),
+    .describe("Memory request and limit of an agent."),
+  logLevel: z.enum(["debug", "info", "warn", "error"]).default("info").describe("Log level of agents."),
   openshift: z
     .boolean()
     .default(false)
-    .describe("Agents name no user: OpenShift gives each namespace its own."),
+    .describe("Omit the agent's user ID, which OpenShift assigns per namespace."),
 });
 
 export const controllerConfig = z.strictObject({
   namespace: namespaceText
     .default(systemNamespace)
-    .describe("Where the leader-election Lease and our Secrets live."),
+    .describe("Namespace of the leader election Lease and the controller's Secrets."),
   watchNamespaces: z
     .array(namespaceText)
     .min(1)
     .optional()
-    .describe("Namespaces whose resources are served, where our roles end at them. Left out: all."),
+    .describe("Namespaces to serve, for namespace-scoped RBAC. Default: all."),
   replica: z
     .string()
     .min(1)
@@ -109,7 +106,7 @@ export const controllerConfig = z.strictObject({
   kubeconfig: z
     .strictObject({ file: path, context: z.string().min(1).optional() })
     .optional()
-    .describe("Left out: the service account of the pod."),
+    .describe("Default: the pod's ServiceAccount."),
   listen: address(8443).describe("The API, over TLS."),
   ops: address(9464).describe("Metrics and health, without TLS."),
   certificate: z
@@ -118,7 +115,7 @@ export const controllerConfig = z.strictObject({
       z.strictObject({ secret: z.string().min(1).max(253), managed: managed.optional() }),
     ])
     .describe(
-      "Of the API: two PEM files, or a Secret of type kubernetes.io/tls in `namespace`. Reloaded when it changes. The `ca.crt` of a Secret is published to the namespaces that have FencedResources.",
+      "Serving certificate: two PEM files, or a Secret of type kubernetes.io/tls in `namespace`. Reloaded when it changes. The `ca.crt` of a Secret is published to the namespaces that have FencedResources.",
     ),
   database: z
     .union([
@@ -129,14 +126,12 @@ export const controllerConfig = z.strictObject({
     ])
     .optional()
     .describe(
-      "The installation's own database, for resources with `tokens.store: PostgreSQL`: files with its URL and the certificates to trust, or a Secret in `namespace` with the URL under `key` and maybe `ca.crt`. Read again every minute.",
+      "The central database, for resources with `tokens.store: PostgreSQL`: files with its URL and the certificates to trust, or a Secret in `namespace` with the URL under `key` and optionally `ca.crt`. Reloaded every minute.",
     ),
-  injection: injection
-    .optional()
-    .describe("Left out: pods are not injected, and the webhook's path is not there."),
-  tasks: z.boolean().default(true).describe("false: FencedTasks are left out, and no Job is made."),
+  injection: injection.optional().describe("If unset, the injection webhook is not served."),
+  tasks: z.boolean().default(true).describe("If false, FencedTasks are ignored and no Jobs are created."),
   logLevel: z.enum(["debug", "info", "warn", "error"]).default("info"),
-  metricsPerResource: z.boolean().default(false).describe("Also one series of tokens per resource."),
+  metricsPerResource: z.boolean().default(false).describe("Export token gauges for each resource."),
 });
 
 export type ControllerConfig = z.infer<typeof controllerConfig>;

@@ -1,22 +1,22 @@
-/** From a zod schema to a CustomResourceDefinition, within what structural schemas allow. */
+/** Helpers for declaring CRDs as zod schemas, within the limits of structural schemas. */
 import { z } from "zod";
 import { tokenPattern } from "./text.ts";
 import { apiVersion } from "./names.ts";
 
-/** One rule that the API server checks by CEL, with words for the person whose object it refuses. */
+/** A CEL validation rule and its error message. */
 export interface Rule {
   rule: string;
   message: string;
-  /** CEL for a message with values in it; `message` is what remains where that fails. */
+  /** CEL expression for the message. `message` is the fallback if it fails. */
   messageExpression?: string;
-  /** Where the error is shown, as in `.renewIntervalSeconds`. */
+  /** The field that the error refers to, such as `.renewIntervalSeconds`. */
   fieldPath?: string;
 }
 
-/** Put on a schema by `.meta(rules(…))`. */
+/** Attach to a schema with `.meta(rules(…))`. */
 export const rules = (...list: Rule[]) => ({ "x-kubernetes-validations": list });
 
-/** A list whose items these fields identify: none may appear twice. */
+/** Declares a list whose items are unique by these keys. */
 export const listMap = (...keys: string[]) => ({
   "x-kubernetes-list-type": "map",
   "x-kubernetes-list-map-keys": keys,
@@ -24,52 +24,51 @@ export const listMap = (...keys: string[]) => ({
 
 const range: Rule = {
   rule: "size(self) < 19 || self <= '9223372036854775807'",
-  message: "tokens end at 9223372036854775807: give a smaller one",
+  message: "must not exceed the maximum token, 9223372036854775807",
 };
 
-/** A token, mark, ceiling or floor: a decimal string, 0 … 2^63−1, compared exactly. */
+/** A token, high-water mark, ceiling or floor: a decimal string, 0 … 2^63−1, compared exactly. */
 export const tokenField = (description: string, ...more: Rule[]) =>
   z
     .string()
     .regex(new RegExp(tokenPattern))
     .meta({ description, ...rules(range, ...more) });
 
-/** CEL for "the decimal string `a` is at least `b`". Never fails, unlike `int()` on a text that is no number. */
+/** CEL for `a >= b` on decimal strings. Unlike `int()`, it cannot fail on non-numeric input. */
 export const atLeast = (a: string, b: string): string =>
   `size(${a}) > size(${b}) || (size(${a}) == size(${b}) && ${a} >= ${b})`;
 
-/** A whole number of 32 bits within bounds. */
 export const int32 = (min: number, max: number) => z.int32().min(min).max(max);
 
-/** A point in time that people read: RFC 3339. */
+/** An informational RFC 3339 timestamp. */
 export const timeField = (description: string) => z.string().meta({ description, format: "date-time" });
 
-/** One statement in a status, of the kind that `kubectl wait` reads. */
+/** A standard status condition, as read by `kubectl wait`. */
 export const conditionSchema = (types: readonly string[]) =>
   z
     .object({
       type: z
         .string()
         .max(316)
-        .describe(`What is stated: ${types.slice(0, -1).join(", ")} or ${types.at(-1)}.`),
+        .describe(`Condition type: ${types.slice(0, -1).join(", ")} or ${types.at(-1)}.`),
       status: z.enum(["True", "False", "Unknown"]).describe("True, False or Unknown."),
       observedGeneration: z
         .int()
         .optional()
-        .meta({ description: "metadata.generation that this was judged by.", format: "int64" }),
+        .meta({ description: "metadata.generation that the condition is based on.", format: "int64" }),
       lastTransitionTime: timeField("When status last changed: RFC 3339."),
-      reason: z.string().min(1).max(1024).describe("Why, as one word for programs: 1 to 1024 characters."),
-      message: z.string().max(32_768).describe("Why, for people, and what to do: up to 32768 characters."),
+      reason: z.string().min(1).max(1024).describe("Machine-readable reason: 1 to 1024 characters."),
+      message: z.string().max(32_768).describe("Human-readable cause and fix: up to 32768 characters."),
     })
-    .describe("One statement about the resource.");
+    .describe("A status condition.");
 
-/** The conditions of `what`. */
+/** The schema of `status.conditions`. */
 export const conditionsField = (what: string, types: readonly string[]) =>
   z
     .array(conditionSchema(types))
     .max(16)
     .optional()
-    .meta({ description: `Statements about the ${what}: up to 16, one of each type.`, ...listMap("type") });
+    .meta({ description: `Conditions of the ${what}: up to 16, one of each type.`, ...listMap("type") });
 
 export type Condition = z.infer<ReturnType<typeof conditionSchema>>;
 
@@ -89,7 +88,7 @@ export const column = (
   type: Column["type"] = "string",
 ): Column => ({ name, type, jsonPath, description });
 
-export const ageColumn = column("Age", ".metadata.creationTimestamp", "Since when it exists.", "date");
+export const ageColumn = column("Age", ".metadata.creationTimestamp", "Time since creation.", "date");
 
 export const wideOnly = (...columns: Column[]): Column[] => columns.map((each) => ({ ...each, priority: 1 }));
 
@@ -107,6 +106,6 @@ export interface Definition {
   rules?: Rule[];
 }
 
-/** An object of this kind, as the API server sends it. */
+/** The schema of a whole object, including `apiVersion` and `kind`. */
 export const objectOf = <Parts extends z.ZodRawShape>(kind: string, parts: Parts) =>
   z.object({ apiVersion: z.string().default(apiVersion), kind: z.string().default(kind), ...parts });

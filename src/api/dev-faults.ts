@@ -1,15 +1,18 @@
-/** What `fenceline dev` can do to a holder: what it is for, and what is said when it is done. */
+/** Faults that `fenceline dev` can inject into a holder, with their help and confirmation messages. */
 export const devFaults = {
   pause: {
-    help: "renew its lease no more, and let it believe that it is: as a process that was frozen",
-    done: "is not renewed any more, and does not know it: the next one has it when its lease is over, or now by expire",
+    help: "stop renewing the holder's lease without notifying it, as if its process were frozen",
+    done: "is paused: its lease is no longer renewed; wait for it to expire, or run expire",
   },
-  cut: { help: "break off each of its calls", done: "does not reach the coordinator any more" },
-  resume: { help: "end pause and cut", done: "hears the truth with its next renewal" },
-  expire: { help: "let its lease run out now", done: "has a lease that runs out: who waits takes over" },
+  cut: { help: "drop every request from the holder", done: "can no longer reach the coordinator" },
+  resume: { help: "undo pause and cut", done: "is resumed: its next renewal returns the real lease state" },
+  expire: {
+    help: "expire the holder's lease now",
+    done: "has an expiring lease: the next waiter takes over",
+  },
   "lose-answer": {
-    help: "carry out its next call, and lose the answer",
-    done: "will get no answer to its next call, which is carried out",
+    help: "process the holder's next request but drop the response",
+    done: "will get no response to its next request, which is still processed",
   },
 } as const;
 

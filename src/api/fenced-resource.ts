@@ -1,4 +1,4 @@
-/** FencedResource: something that must have one writer at a time. */
+/** FencedResource: a resource that must have one writer at a time. */
 import { z } from "zod";
 import {
   ageColumn,
@@ -24,7 +24,7 @@ const leaseSpec = z
     durationSeconds: int32(3, 3600)
       .default(15)
       .describe(
-        "Seconds for which a renewal holds: 3 to 3600, default 15. A dead holder's resource is granted to the next one after this time. A longer one counts from the next renewal, a shorter one once what was promised before is over.",
+        "Lease duration in seconds: 3 to 3600, default 15. A lease that is not renewed for this long can be granted to another holder. An increase applies from the next renewal, a decrease after the previously granted duration has elapsed.",
       ),
     renewIntervalSeconds: int32(1, 1200)
       .optional()
@@ -34,7 +34,7 @@ const leaseSpec = z
     lockDelaySeconds: int32(0, 3600)
       .default(0)
       .describe(
-        "Seconds for which nobody is granted the resource after an unclean loss: 0 to 3600, default 0. Ignored while the guarantee is Fenced.",
+        "Seconds to delay the next grant after a lease ends without a clean release: 0 to 3600, default 0. Ignored while the guarantee is Fenced.",
       ),
   })
   .meta({
@@ -59,7 +59,7 @@ const tokensSpec = z
           "Where the sequence of tokens is kept: Status (a FencedSequence in this cluster, default) or PostgreSQL (the installation's database). Cannot be changed later.",
         ...rules({
           rule: "self == oldSelf",
-          message: "cannot be changed: make a new FencedResource with the other store",
+          message: "cannot be changed: create a new FencedResource with the other store",
         }),
       }),
     reserve: int32(1, 1000)
@@ -68,17 +68,17 @@ const tokensSpec = z
         "Tokens reserved by one write to the sequence: 1 to 1000, default 64. More means fewer writes and larger gaps after a deleted Lease.",
       ),
     floor: tokenField(
-      'Every token granted from now on is above this one: a decimal string from "0" to "9223372036854775807", default "0". May only grow; growing by more than 2^32 needs the verb force.',
+      'All future tokens are greater than this value: a decimal string from "0" to "9223372036854775807", default "0". Can only increase; an increase of more than 2^32 needs the verb force.',
       {
         rule: atLeast("self", "oldSelf"),
-        message: "may only grow: tokens never go back",
-        messageExpression: "'may only grow: give ' + oldSelf + ' or more, for tokens never go back'",
+        message: "cannot decrease: tokens must keep increasing",
+        messageExpression: "'cannot decrease: set it to ' + oldSelf + ' or more'",
       },
     ).default("0"),
   })
   .describe("The sequence of fencing tokens.");
 
-// Defaults are checked against the rules before those of nested fields are filled in, so each names what rules read.
+// The API server validates a default before applying nested defaults, so each must include the fields that rules read.
 const defaults = {
   suspend: false,
   lease: { durationSeconds: 15, lockDelaySeconds: 0 },
@@ -91,13 +91,13 @@ const spec = z
     suspend: z
       .boolean()
       .default(false)
-      .describe("true: nobody is granted the resource; a holder keeps it. Default false."),
+      .describe("Suspends new grants. The current holder keeps its lease. Default false."),
     lease: leaseSpec.default(defaults.lease),
     tokens: tokensSpec.default(defaults.tokens),
     boundary: boundarySpec.default(defaults.boundary),
   })
   .default(defaults)
-  .describe("What is fenced, and how. Written by people; left out, all of it has its defaults.");
+  .describe("Lease, token and boundary settings. All of them have defaults.");
 
 const holderStatus = z
   .object({
@@ -107,40 +107,42 @@ const holderStatus = z
     display: z
       .string()
       .describe(
-        "What the HOLDER column shows: label, pod or identity; with (expired) once the lease has run out.",
+        "What the HOLDER column shows: label, pod or identity; with (expired) once the lease has expired.",
       ),
     pod: z.string().optional().describe("Name of the holder's pod, in this namespace."),
     label: z
       .string()
       .optional()
-      .describe(`The holder's own words about itself: up to ${textMax} characters.`),
-    token: tokenField("Its token: a decimal string."),
-    since: timeField("When it was granted: RFC 3339."),
+      .describe(`Display name supplied by the holder: up to ${textMax} characters.`),
+    token: tokenField("The holder's token: a decimal string."),
+    since: timeField("When the lease was granted: RFC 3339."),
   })
   .describe(
-    "Who holds the resource. A mirror for people: the Lease is the truth. Left out while it is free.",
+    "The current holder; absent while the resource is free. Informational: the Lease is authoritative.",
   );
 
 const transferStatus = z
   .object({
-    token: tokenField("Token of the new holder, or the last one where nobody took over: a decimal string."),
-    from: z.string().optional().describe("Identity of who held it before; left out if nobody did."),
-    fromName: z.string().optional().describe("What people call that one: label or pod, where there is one."),
-    to: z.string().optional().describe("Identity of who holds it now; left out if nobody does."),
-    toName: z.string().optional().describe("What people call this one: label or pod, where there is one."),
-    reason: z.string().describe("Why it moved: Granted, Released, Expired, Forced or Deleted."),
-    by: z.string().optional().describe("With reason Forced: who took it away, and why."),
+    token: tokenField(
+      "Token of the new holder, or the last token if there is no new holder: a decimal string.",
+    ),
+    from: z.string().optional().describe("Identity of the previous holder, if any."),
+    fromName: z.string().optional().describe("Label or pod name of the previous holder, if any."),
+    to: z.string().optional().describe("Identity of the new holder, if any."),
+    toName: z.string().optional().describe("Label or pod name of the new holder, if any."),
+    reason: z.string().describe("Cause of the transfer: Granted, Released, Expired, Forced or Deleted."),
+    by: z.string().optional().describe("With reason Forced: who force-released the lease, and why."),
     endTime: timeField(
-      "When the one before was seen to end, where it was free for a while after that: RFC 3339.",
+      "When the previous lease was observed to end, if the resource was then free: RFC 3339.",
     ).optional(),
-    time: timeField("When it was seen: RFC 3339."),
+    time: timeField("When the transfer was observed: RFC 3339."),
     refused: int32(0, 2_147_483_647)
       .optional()
-      .describe("Writes with an older token that the boundary refused since then, until the next grant."),
+      .describe("Stale writes that the boundary rejected between this transfer and the next grant."),
   })
-  .describe("One change of ownership.");
+  .describe("An ownership transfer.");
 
-/** So many of those who wait on a replica are named. */
+/** Maximum number of waiters that each replica lists by name. */
 export const waitersNamed = 5;
 
 const status = z
@@ -148,33 +150,33 @@ const status = z
     observedGeneration: z
       .int()
       .optional()
-      .meta({ description: "metadata.generation that this status was made from.", format: "int64" }),
+      .meta({ description: "metadata.generation that this status is based on.", format: "int64" }),
     guarantee: z
       .enum(guarantees)
       .optional()
       .describe(
-        "What the boundary makes true: Fenced (a stale token is refused, and a probe has seen it), Idempotent (one effect per key) or Advisory (overlap is reduced, not excluded).",
+        "The guarantee in effect: Fenced (stale tokens are rejected, as verified by a probe), Idempotent (one effect per key) or Advisory (overlap is reduced, not prevented).",
       ),
     issuer: z
       .string()
       .optional()
-      .describe("Identity of the cluster that may issue tokens; another one is refused."),
+      .describe("Identity of the cluster that may issue tokens. Other clusters are rejected."),
     holder: holderStatus.optional(),
     waiters: int32(0, 2_147_483_647)
       .optional()
-      .describe("Attempts that wait, summed over all replicas of the coordinator."),
+      .describe("Waiting attempts, summed over all replicas of the coordinator."),
     waitersByReplica: z
       .record(
         z.string(),
         z
           .object({
-            count: int32(0, 2_147_483_647).describe("Attempts that wait on this replica."),
+            count: int32(0, 2_147_483_647).describe("Waiting attempts on this replica."),
             names: z
               .array(z.string())
               .max(waitersNamed)
               .optional()
               .meta({
-                description: `What people call those of them that come first, in order: up to ${waitersNamed}.`,
+                description: `Display names of the first waiters, in order: up to ${waitersNamed}.`,
                 "x-kubernetes-list-type": "atomic",
               }),
             queue: z
@@ -197,60 +199,56 @@ const status = z
               }),
             beat: int32(0, 2_147_483_647)
               .optional()
-              .describe(
-                "Grows with each report: an entry that stands still belongs to a replica that is gone.",
-              ),
+              .describe("Heartbeat counter. If it stops increasing, the replica is gone."),
           })
           .describe("One replica."),
       )
       .optional()
-      .describe("Attempts that wait, by name of the coordinator's replica."),
+      .describe("Waiting attempts, by name of the coordinator's replica."),
     transfers: z.array(transferStatus).max(10).optional().meta({
-      description: "The last changes of ownership, newest last: up to 10.",
+      description: "Recent ownership transfers, newest last: up to 10.",
       "x-kubernetes-list-type": "atomic",
     }),
     earlierTransfers: z.array(transferStatus).max(10).optional().meta({
-      description: "Those before them, newest last: up to 10.",
+      description: "Ownership transfers older than those in transfers, newest last: up to 10.",
       "x-kubernetes-list-type": "atomic",
     }),
     tokens: z
       .object({
         granted: tokenField(
-          "Highest token granted, by the Lease: a decimal string. Absent before the first.",
+          "Highest token granted, from the Lease: a decimal string. Absent before the first grant.",
         ).optional(),
         ceiling: tokenField(
-          "No token above this one was ever handed out, by the sequence: a decimal string.",
+          "Upper bound of all issued tokens, from the sequence: a decimal string.",
         ).optional(),
       })
       .optional()
-      .describe("Mirrors of Lease and sequence, for people."),
+      .describe("Informational copies of values in the Lease and the token sequence."),
     boundary: z
       .object({
-        grantedMark: tokenField("Highest token that the boundary knows: a decimal string.").optional(),
+        grantedMark: tokenField("The boundary's high-water mark: a decimal string.").optional(),
         verifiedTime: timeField(
-          "When a probe last saw the boundary refuse an old token: RFC 3339.",
+          "When a probe last verified that the boundary rejects a stale token: RFC 3339.",
         ).optional(),
-        refusedStaleTime: timeField(
-          "When the boundary last refused somebody's stale token: RFC 3339.",
-        ).optional(),
+        refusedStaleTime: timeField("When the boundary last rejected a stale write: RFC 3339.").optional(),
       })
       .optional()
-      .describe("What was last seen at the boundary."),
+      .describe("Last observed state of the boundary."),
     conditions: conditionsField("resource", [...conditionTypes, reconciliationCondition.type]),
   })
-  .describe("What was seen. Written by Fenceline alone; it decides nothing.");
+  .describe("Observed state. Written only by Fenceline, and informational: the Lease determines ownership.");
 
 const columns = [
-  column("Holder", ".status.holder.display", "Who holds it."),
+  column("Holder", ".status.holder.display", "Current holder."),
   column("Token", ".status.tokens.granted", "Highest token granted."),
-  column("Guarantee", ".status.guarantee", "What the boundary makes true."),
+  column("Guarantee", ".status.guarantee", "Guarantee in effect."),
   column("Ready", '.status.conditions[?(@.type=="Ready")].status', "Whether tokens are granted."),
   ageColumn,
   ...wideOnly(
-    column("Mark", ".status.boundary.grantedMark", "Highest token that the boundary knows."),
-    column("Waiters", ".status.waiters", "How many wait.", "integer"),
-    column("Store", ".spec.tokens.store", "Where the sequence is kept."),
-    column("Boundary", ".spec.boundary.type", "Where tokens are compared."),
+    column("Mark", ".status.boundary.grantedMark", "The boundary's high-water mark."),
+    column("Waiters", ".status.waiters", "Number of waiters.", "integer"),
+    column("Store", ".spec.tokens.store", "Token store."),
+    column("Boundary", ".spec.boundary.type", "Boundary type."),
   ),
 ];
 
@@ -261,7 +259,7 @@ export const fencedResourceDefinition: Definition = {
   shortNames: ["fr"],
   scope: "Namespaced",
   description:
-    "Something that must have one writer at a time. Whoever acquires it gets a fencing token, higher than every one before, and the boundary refuses lower ones.",
+    "A resource that must have one writer at a time. Each holder gets a fencing token higher than all earlier ones, and the boundary rejects lower tokens.",
   columns,
   spec,
   status,
@@ -274,11 +272,14 @@ export type Transfer = z.infer<typeof transferStatus>;
 const fencedResource = objectOf("FencedResource", {
   metadata: objectMetaSchema.extend({ namespace: z.string() }),
   spec,
-  // A mirror that this version cannot read is made anew.
+  // The status is derived, so an unparsable one is dropped and rebuilt.
   status: status.optional().catch(undefined),
 });
 
 export type FencedResource = z.infer<typeof fencedResource>;
 
-/** Reads one that the server sent. Unknown fields are dropped; throws a ZodError where it is none. */
+/**
+ * Parses an object from the API server, dropping unknown fields.
+ * @throws ZodError if it is invalid.
+ */
 export const parseFencedResource = (value: unknown): FencedResource => fencedResource.parse(value);

@@ -1,4 +1,4 @@
-/** FencedSequence: the ceiling that no token of one resource was ever above. Cluster-scoped, owned by nothing. */
+/** FencedSequence: the upper bound of all tokens issued for one resource. Cluster-scoped, with no owner reference. */
 import { z } from "zod";
 import { atLeast, column, type Definition, objectOf, rules, tokenField } from "./crd.ts";
 import { objectMetaSchema } from "./k8s.ts";
@@ -12,7 +12,7 @@ const spec = z
       .describe("The resource, as namespace/name: up to 317 characters. The object's name is a hash of it."),
   })
   .meta({
-    description: "Which resource this is the sequence of. Cannot be changed.",
+    description: "The resource that this sequence belongs to. Immutable.",
     ...rules({
       rule: "self == oldSelf",
       message: "cannot be changed: each resource has a sequence of its own",
@@ -22,40 +22,42 @@ const spec = z
 const status = z
   .object({
     base: tokenField(
-      "Ceiling at which the sequence was opened; above it, tokens may have been handed out: a decimal string.",
+      "Initial ceiling of the sequence: a decimal string. Tokens above it may have been issued.",
     ),
-    ceiling: tokenField("No token above this one was ever handed out: a decimal string. It never falls.", {
+    ceiling: tokenField("Upper bound of all issued tokens: a decimal string. It never decreases.", {
       rule: atLeast("self", "oldSelf"),
-      message: "may not fall: tokens above it may have been handed out",
+      message: "cannot decrease: tokens above it may have been issued",
       messageExpression:
-        "'may not fall from ' + oldSelf + ' to ' + self + ': tokens above it may have been handed out'",
+        "'cannot decrease from ' + oldSelf + ' to ' + self + ': tokens above it may have been issued'",
     }),
     uid: z
       .string()
       .min(1)
       .max(64)
       .describe(
-        "metadata.uid of the object for which this was written: 1 to 64 characters. Another one marks a copy, which counts as empty and gone back in time.",
+        "metadata.uid of the object that this status was written for: 1 to 64 characters. A mismatch identifies a copy, which is treated as empty and rolled back.",
       ),
     issuer: z
       .string()
       .min(1)
       .max(253)
-      .describe("Identity of the cluster that issues from it: 1 to 253 characters. Another one is refused."),
+      .describe(
+        "Identity of the cluster that issues the tokens: 1 to 253 characters. Other clusters are rejected.",
+      ),
     sealed: z
       .boolean()
       .default(false)
       .describe(
-        "true: nothing is reserved from it any more, for the resource moved to another store. Default false.",
+        "If true, the resource has moved to another store and no more tokens can be reserved here. Default false.",
       ),
   })
   .meta({
-    description: "The numbers. Written by Fenceline alone.",
+    description: "State of the sequence. Written only by Fenceline.",
     ...rules(
       { rule: atLeast("self.ceiling", "self.base"), message: "may not be below base", fieldPath: ".ceiling" },
       {
         rule: "!(self.sealed && oldSelf.sealed) || self.ceiling == oldSelf.ceiling",
-        message: "may not move while the sequence is sealed",
+        message: "cannot change while the sequence is sealed",
         fieldPath: ".ceiling",
       },
       {
@@ -67,9 +69,9 @@ const status = z
   });
 
 const columns = [
-  column("Resource", ".spec.resource", "Whose sequence it is."),
-  column("Ceiling", ".status.ceiling", "No token was ever above it."),
-  column("Sealed", ".status.sealed", "Nothing is reserved from it.", "boolean"),
+  column("Resource", ".spec.resource", "Resource that the sequence belongs to."),
+  column("Ceiling", ".status.ceiling", "Upper bound of all issued tokens."),
+  column("Sealed", ".status.sealed", "Whether reservations are disabled.", "boolean"),
 ];
 
 export const fencedSequenceDefinition: Definition = {
@@ -79,14 +81,14 @@ export const fencedSequenceDefinition: Definition = {
   shortNames: ["fs"],
   scope: "Cluster",
   description:
-    "The sequence of fencing tokens of one FencedResource. It outlives resource, Lease and namespace, so that tokens never go back.",
+    "The sequence of fencing tokens of one FencedResource. It outlives the resource, its Lease and its namespace, so that tokens never decrease.",
   columns,
   spec,
   status,
   rules: [
     {
       rule: "!has(oldSelf.status) || has(self.status)",
-      message: "status.ceiling may not vanish: tokens up to it may have been handed out",
+      message: "status.ceiling cannot be removed: tokens up to it may have been issued",
     },
   ],
 };
@@ -103,7 +105,7 @@ const fencedSequence = objectOf("FencedSequence", {
 export type FencedSequence = z.infer<typeof fencedSequence>;
 
 /**
- * Reads one that the server sent. Unknown fields are dropped; throws a ZodError on everything that is not exactly
- * this, for a number that was misread would be handed out again.
+ * Parses an object from the API server, dropping unknown fields.
+ * @throws ZodError on any invalid field, because a misread ceiling could reissue tokens.
  */
 export const parseFencedSequence = (value: unknown): FencedSequence => fencedSequence.parse(value);

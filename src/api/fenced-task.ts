@@ -19,7 +19,7 @@ import { objectMetaSchema } from "./k8s.ts";
 import { taskConditionTypes } from "./names.ts";
 import { nameText } from "./text.ts";
 
-/** Longest name of a task: names of its Jobs end with the number of the attempt, as those of a CronJob do. */
+/** Maximum length of a task name. As with a CronJob, it leaves room for the suffix of Job names. */
 export const taskNameMax = 52;
 
 const spec = z
@@ -29,13 +29,13 @@ const spec = z
     ),
     jobTemplate: z.record(z.string(), z.unknown()).optional().meta({
       description:
-        "What is run, as in a CronJob: one Job for each attempt, with the agent injected. Left out: attempts come from outside, as Jobs of a CronJob that carry the label fenceline.dev/task, or fenceline exec --task.",
+        "Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task or by fenceline exec --task.",
       "x-kubernetes-preserve-unknown-fields": true,
     }),
     maxAttempts: int32(1, 1000)
       .default(3)
       .describe(
-        "Failures of the work after which the task has failed: 1 to 1000, default 3. An attempt that lost its node, pod or lease is no failure.",
+        "The task fails after this many failed attempts: 1 to 1000, default 3. Losing a node, pod or lease does not count as a failure.",
       ),
     maxAttemptsWithoutProgress: int32(1, 2_147_483_647)
       .optional()
@@ -59,51 +59,53 @@ const spec = z
     activeDeadlineSeconds: int32(1, 2_147_483_647)
       .optional()
       .describe(
-        "Seconds that an attempt may work before it is stopped and counts as failed: 1 to 2147483647. Default: no end.",
+        "Seconds that an attempt may run before it is stopped and counts as failed: 1 to 2147483647. Default: no limit.",
       ),
     progressDeadlineSeconds: int32(1, 2_147_483_647)
       .optional()
       .describe(
-        "Seconds that an attempt may work without a new checkpoint before it is stopped and counts as failed: 1 to 2147483647. Default: no end.",
+        "Seconds that an attempt may run without a new checkpoint before it is stopped and counts as failed: 1 to 2147483647. Default: no limit.",
       ),
     resume: z
       .enum(["FromCheckpoint", "FromStart"])
       .default("FromCheckpoint")
       .describe(
-        "What the next attempt is given: the last checkpoint (FromCheckpoint, default) or nothing (FromStart).",
+        "Where the next attempt starts: at the last checkpoint (FromCheckpoint, default) or at the beginning (FromStart).",
       ),
     suspend: z
       .boolean()
       .default(false)
-      .describe("true: no further attempt is begun; one that works goes on. Default false."),
+      .describe("Suspends new attempts. A running attempt continues. Default false."),
   })
   .meta({
     description: "The work, and the resource that it needs.",
     ...rules({
       rule: "self.resource == oldSelf.resource",
-      message: "cannot be changed: make a new FencedTask for another resource",
+      message: "cannot be changed: create a new FencedTask for another resource",
       fieldPath: ".resource",
     }),
   });
 
 const attemptStatus = z
   .object({
-    attemptId: z.string().describe("Name of its Job, or what its caller calls it."),
+    attemptId: z.string().describe("Name of the attempt's Job, or an ID chosen by the caller."),
     ownerId: z
       .string()
       .optional()
       .describe("holderIdentity of the Lease: pod:<uid>/<attempt> or user:<hash>/<attempt>."),
-    ownerName: z.string().optional().describe("What people call it: its label, else its pod."),
-    token: tokenField("Its token: a decimal string. Absent until it holds the resource.").optional(),
-    start: timeField("When it was begun: RFC 3339."),
-    end: timeField("When its end was seen: RFC 3339.").optional(),
+    ownerName: z.string().optional().describe("Display name of the holder: its label, or else its pod name."),
+    token: tokenField(
+      "The attempt's token: a decimal string. Absent until it acquires the resource.",
+    ).optional(),
+    start: timeField("When the attempt started: RFC 3339."),
+    end: timeField("When the attempt was observed to end: RFC 3339.").optional(),
     outcome: z
       .enum(attemptOutcomes)
       .optional()
       .describe(
-        "Succeeded; Failed, which counts; Moved, which does not: it lost its node, pod or lease; or Unknown, where nobody saw how it ended.",
+        "Succeeded, Failed (counts toward maxAttempts), Moved (lost its node, pod or lease; does not count) or Unknown (the outcome was not observed).",
       ),
-    reason: z.string().optional().describe("Why it ended so, as one word for programs."),
+    reason: z.string().optional().describe("Machine-readable reason for the outcome."),
     interruption: z
       .string()
       .optional()
@@ -111,14 +113,14 @@ const attemptStatus = z
     checks: int32(0, 2_147_483_647)
       .default(0)
       .describe(
-        "What it said of the task and was found to hold the resource for: its begin, each checkpoint that was written, its own word on its end.",
+        "Updates from this attempt that passed the ownership check: its start, each stored checkpoint and its reported outcome.",
       ),
     refusals: int32(0, 2_147_483_647)
       .default(0)
-      .describe("What it still said when it did not count any more: refused."),
+      .describe("Updates from this attempt that were rejected after it was superseded."),
     openEffects: int32(0, 2_147_483_647)
       .default(0)
-      .describe("Effects outside of which nobody knew what became when it ended."),
+      .describe("Side effects with an unknown outcome when the attempt ended."),
   })
   .describe("One attempt.");
 
@@ -127,19 +129,23 @@ const status = z
     state: z
       .enum(taskStates)
       .describe(
-        "Pending (the next attempt does not hold the resource yet), Leased, Running, Succeeded, Failed or NeedsReconciliation (somebody must look).",
+        "Pending (the next attempt does not hold the resource yet), Leased, Running, Succeeded, Failed or NeedsReconciliation (an operator must resolve an unknown outcome).",
       ),
-    reason: z.string().describe("Why, as one word for programs."),
-    generation: tokenField("Token of the attempt that counts: a decimal string. Older ones are refused."),
-    attemptId: z.string().optional().describe("The attempt that counts."),
-    ownerId: z.string().optional().describe("Who makes it: holderIdentity of the Lease."),
+    reason: z.string().describe("Machine-readable reason for the state."),
+    generation: tokenField(
+      "Token of the current attempt: a decimal string. Updates with older tokens are rejected.",
+    ),
+    attemptId: z.string().optional().describe("The current attempt."),
+    ownerId: z.string().optional().describe("The Lease holderIdentity of the current attempt."),
     leaseExpiresAt: timeField(
-      "When its lease ends at the earliest: RFC 3339. Written with each checkpoint, not with each renewal: fenceline tasks show reads the Lease itself.",
+      "Earliest expiry of the current attempt's lease: RFC 3339. Written with each checkpoint, not with each renewal: fenceline tasks show reads the Lease itself.",
     ).optional(),
     begunAfter: tokenField(
-      "Token of the last attempt before the task was last begun anew: a decimal string.",
+      "Token of the last attempt before the task was last restarted: a decimal string.",
     ).default("0"),
-    failures: int32(0, 2_147_483_647).default(0).describe("Attempts that failed, since then."),
+    failures: int32(0, 2_147_483_647)
+      .default(0)
+      .describe("Failed attempts since the task was last restarted."),
     attemptsWithoutProgress: int32(0, 2_147_483_647)
       .optional()
       .describe("Consecutive attempts that ended without success and without a new checkpoint. Absent if 0."),
@@ -147,18 +153,20 @@ const status = z
       description: "Tokens under which this task sent side effects that may still be unresolved.",
       "x-kubernetes-list-type": "atomic",
     }),
-    attemptsStarted: int32(0, 2_147_483_647).default(0).describe("Attempts that were ever begun."),
+    attemptsStarted: int32(0, 2_147_483_647).default(0).describe("Total number of attempts started."),
     refusals: int32(0, 2_147_483_647)
       .default(0)
-      .describe("What attempts said when they did not count any more: refused, over all of them."),
+      .describe("Total number of rejected updates from superseded attempts."),
     checkpoint: z
       .object({
-        sequence: tokenField("Grows with each checkpoint: a decimal string."),
-        value: z.string().describe(`What the work said of itself: up to ${checkpointMaxBytes} bytes.`),
-        token: tokenField("Token of the attempt that said it: a decimal string."),
+        sequence: tokenField("Increases with each checkpoint: a decimal string."),
+        value: z
+          .string()
+          .describe(`Progress data saved by the application: up to ${checkpointMaxBytes} bytes.`),
+        token: tokenField("Token of the attempt that saved the checkpoint: a decimal string."),
       })
       .optional()
-      .describe("How far the work has come. Given to the next attempt."),
+      .describe("The latest checkpoint, which is passed to the next attempt."),
     attempts: z
       .array(attemptStatus)
       .max(attemptsKept)
@@ -169,33 +177,33 @@ const status = z
       }),
     decision: z
       .object({
-        action: z.enum(["cancel", "retry", "reconcile"]).describe("What was decided."),
-        by: z.string().describe("Who decided it."),
-        reason: z.string().describe("Why."),
-        time: timeField("When: RFC 3339."),
+        action: z.enum(["cancel", "retry", "reconcile"]).describe("The operator's action."),
+        by: z.string().describe("User who made the decision."),
+        reason: z.string().describe("Reason that the user gave."),
+        time: timeField("Time of the decision: RFC 3339."),
         generation: tokenField(
-          "Token of the attempt that counted until then: a decimal string. It does not count any more.",
+          "Token of the attempt that the decision superseded: a decimal string.",
         ).default("0"),
       })
       .optional()
-      .describe("What an operator decided last."),
+      .describe("The most recent operator decision."),
     conditions: conditionsField("task", taskConditionTypes),
   })
-  .describe("Where the task stands. Written by Fenceline alone.");
+  .describe("State of the task. Written only by Fenceline.");
 
 const columns = [
-  column("State", ".status.state", "Where it stands."),
-  column("Reason", ".status.reason", "Why."),
-  column("Attempts", ".status.attemptsStarted", "Attempts that were ever begun.", "integer"),
+  column("State", ".status.state", "State of the task."),
+  column("Reason", ".status.reason", "Reason for the state."),
+  column("Attempts", ".status.attemptsStarted", "Total number of attempts started.", "integer"),
   ageColumn,
   ...wideOnly(
-    column("Generation", ".status.generation", "Token of the attempt that counts."),
-    column("Attempt", ".status.attemptId", "The attempt that counts."),
-    column("Owner", ".status.ownerId", "Who makes it."),
+    column("Generation", ".status.generation", "Token of the current attempt."),
+    column("Attempt", ".status.attemptId", "The current attempt."),
+    column("Owner", ".status.ownerId", "Holder identity of the current attempt."),
     column(
       "Lease until at least",
       ".status.leaseExpiresAt",
-      "When its lease ends at the earliest: it is renewed without being written here.",
+      "Earliest lease expiry. Renewals do not update this field.",
     ),
   ),
 ];
@@ -214,7 +222,7 @@ export const fencedTaskDefinition: Definition = {
   rules: [
     {
       rule: `size(self.metadata.name) <= ${taskNameMax}`,
-      message: `metadata.name: give at most ${taskNameMax} characters, for the names of its Jobs are longer`,
+      message: `metadata.name: give at most ${taskNameMax} characters, to leave room for the suffix of its Job names`,
     },
   ],
 };
@@ -235,11 +243,14 @@ export const readLimits = ({
 const fencedTask = objectOf("FencedTask", {
   metadata: objectMetaSchema.extend({ namespace: z.string() }),
   spec,
-  // No mirror: what cannot be read must not be taken for a task that was never begun.
+  // The status is authoritative: an unparsable one must not be mistaken for a task that never started.
   status: status.optional(),
 });
 
 export type FencedTask = z.infer<typeof fencedTask>;
 
-/** Reads one that the server sent. Unknown fields are dropped; throws a ZodError where it is none. */
+/**
+ * Parses an object from the API server, dropping unknown fields.
+ * @throws ZodError if it is invalid.
+ */
 export const parseFencedTask = (value: unknown): FencedTask => fencedTask.parse(value);

@@ -1,4 +1,4 @@
-/** Configuration of `fenceline gateway`: one YAML file, strict like that of the controller. */
+/** The YAML configuration of `fenceline gateway`. Unknown keys are rejected. */
 import { z } from "zod";
 import { controllerConfig, databaseFiles } from "./config.ts";
 import { customProfiles } from "./gateway-profile.ts";
@@ -10,31 +10,29 @@ export const gatewayConfig = controllerConfig
   .extend({
     certificate: z
       .strictObject({ certFile: path, keyFile: path })
-      .describe("Of the gateway: two PEM files, reloaded when they change."),
+      .describe("Serving certificate: two PEM files, reloaded when they change."),
     database: databaseFiles.describe(
-      "Where the ledger is: files with the URL of a login that is a member of fenceline_worker, and with the certificates to trust. Read again every minute.",
+      "The ledger database: files with the URL for a member of fenceline_worker, and with the CAs to trust. Reloaded every minute.",
     ),
     allowedUpstreams: z
       .array(
         z.string().regex(/^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/, {
-          error: "give http(s)://host, maybe with port and path, as https://api.stripe.com",
+          error: "give http(s)://host, with an optional port and path, such as https://api.stripe.com",
         }),
       )
       .default([])
-      .describe(
-        "Services that FencedResources may name, each with everything below its path. Default: none.",
-      ),
+      .describe("URL prefixes that FencedResources may use as upstreams. Default: none."),
     upstreamCaFile: path
       .optional()
-      .describe("Certificates to trust for them, PEM. Left out: those that this machine trusts."),
+      .describe("CA certificates for upstreams, in PEM. Default: the system's CAs."),
     answerSeconds: z
       .int()
       .min(1)
       .max(600)
       .default(80)
-      .describe("Patience with a service that says nothing. After it nobody knows whether it was done."),
+      .describe("Upstream response timeout in seconds. After it, the outcome of the request is unknown."),
     profiles: customProfiles
       .default({})
-      .describe("Your own, for `spec.boundary.gateway.profile`, beside those that are shipped."),
+      .describe("Custom profiles for `spec.boundary.gateway.profile`, in addition to the built-in ones."),
   });
 export type GatewayConfig = z.infer<typeof gatewayConfig>;

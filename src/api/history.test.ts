@@ -16,15 +16,15 @@ const entry = (holder: string, more: Partial<HistoryEntry>): HistoryEntry => ({
 const first: Transfer = { token: "1", to: "a", toName: "alice", reason: "Granted", time: "t1" };
 
 const rows: [string, Transfer[], HistoryEntry[]][] = [
-  ["nobody yet", [], []],
-  ["somebody holds it", [first], [entry("a", { name: "alice", token: "1", from: "t1" })]],
+  ["is empty before the first grant", [], []],
+  ["lists the current holder", [first], [entry("a", { name: "alice", token: "1", from: "t1" })]],
   [
-    "given back, and nobody followed",
+    "records a release without a successor",
     [first, { token: "1", from: "a", fromName: "alice", reason: "Released", time: "t2" }],
     [entry("a", { name: "alice", token: "1", from: "t1", until: "t2", ended: "Released" })],
   ],
   [
-    "taken away, free for a while, granted to the next, which saw stale writes refused",
+    "records a forced release, a later grant and rejected writes",
     [
       first,
       {
@@ -51,12 +51,12 @@ const rows: [string, Transfer[], HistoryEntry[]][] = [
     ],
   ],
   [
-    "the list begins in the middle: of the first one only its end is known",
+    "records only the end of the first lease in a truncated list",
     [{ token: "9", from: "x", to: "y", reason: "Expired", time: "t9" }],
     [entry("x", { until: "t9", ended: "Expired" }), entry("y", { token: "9", from: "t9" })],
   ],
   [
-    "an end that nobody saw is not guessed",
+    "leaves an unobserved end unknown",
     [first, { token: "70", to: "z", reason: "Granted", time: "t7" }],
     [entry("a", { name: "alice", token: "1", from: "t1" }), entry("z", { token: "70", from: "t7" })],
   ],

@@ -1,21 +1,21 @@
-/** Who held a resource: as people, scripts, log lines and the database read it. Pure. */
+/** The ownership history of a resource, in the form used by the CLI, logs and the database. Pure. */
 import { z } from "zod";
 import type { FencedResourceStatus, Transfer } from "./fenced-resource.ts";
 
 export const historyEntry = z.object({
-  /** Identity of the holder: one for each time that it was granted. */
+  /** Holder identity, unique per grant. */
   holder: z.string(),
-  /** What people call it. */
+  /** The holder's display name. */
   name: z.string().nullable(),
-  /** Null where nobody saw it. */
+  /** Null if the grant was not observed. */
   token: z.string().nullable(),
   from: z.string().nullable(),
   until: z.string().nullable(),
-  /** Released, Expired, Forced or Deleted. Null while it holds, and where nobody saw how it ended. */
+  /** Released, Expired, Forced or Deleted. Null while the lease is held, or if its end was not observed. */
   ended: z.string().nullable(),
-  /** Who took it away by force, and why. */
+  /** Who force-released the lease, and why. */
   by: z.string().nullable(),
-  /** Writes with an older token that the boundary refused until the next one was granted it. */
+  /** Stale writes that the boundary rejected between this grant and the next. */
   refused: z.int(),
 });
 
@@ -23,7 +23,7 @@ export type HistoryEntry = z.infer<typeof historyEntry>;
 
 type Status = Pick<FencedResourceStatus, "transfers" | "earlierTransfers"> | undefined;
 
-/** All that a status keeps, oldest first. Version 0.1 reads no status with more than ten in one list. */
+/** All transfers in a status, oldest first. There are two lists because version 0.1 rejects more than ten in one. */
 export const transfersOf = (status: Status): Transfer[] => [
   ...(status?.earlierTransfers ?? []),
   ...(status?.transfers ?? []),

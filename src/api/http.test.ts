@@ -18,16 +18,16 @@ const refused = (schema: z.ZodType, body: unknown) => {
 };
 
 describe("requests", () => {
-  test("an acquire needs only its attempt", () => {
+  test("an acquire request requires only the attempt", () => {
     expect(parse(acquireRequest, { attempt })).toEqual({ ok: true, value: { attempt, waitMs: 0 } });
   });
 
-  test("an attempt is one in upper and in lower case", () => {
+  test("normalizes the attempt to lower case", () => {
     const result = parse(acquireRequest, { attempt: attempt.toUpperCase() });
     expect(result).toMatchObject({ value: { attempt } });
   });
 
-  test("no caller proposes a token", () => {
+  test("rejects a caller-supplied token in an acquire request", () => {
     expect(refused(acquireRequest, { attempt, token: "42" })).toEqual({
       field: "token",
       message: "unknown field token: correct its name, or remove it",
@@ -48,7 +48,7 @@ describe("requests", () => {
     [{ attempt, waitMs: 1e300 }, "waitMs", "waitMs: give a whole number from 0 to 30000"],
     [{ attempt, label: "" }, "label", "label: give 1 to 128 printable characters"],
     [{ attempt, label: 5 }, "label", "label: give 1 to 128 printable characters"],
-  ])("an acquire of %j is refused at %s", (body, field, message) => {
+  ])("rejects the acquire request %j at field %s", (body, field, message) => {
     expect(refused(acquireRequest, body)).toEqual({ field, message });
   });
 
@@ -57,28 +57,31 @@ describe("requests", () => {
     ["a line break", "a\nb"],
     ["NUL", "a\u0000b"],
     ["a C1 control", "a\u009bb"],
-    ["a mark that turns the direction of writing", "a\u202eb"],
+    ["a bidirectional override", "a\u202eb"],
     ["a line separator", "a\u2028b"],
-    ["half a character", "a\ud800b"],
+    ["a lone surrogate", "a\ud800b"],
     ["129 characters", "a".repeat(129)],
-  ])("a label or reason with %s", (_, text) => {
+  ])("rejects a label or reason with %s", (_, text) => {
     expect(refused(acquireRequest, { attempt, label: text })?.field).toBe("label");
     expect(refused(forceReleaseRequest, { reason: text })?.field).toBe("reason");
   });
 
   test.each(["worker-a", "Jürgen's laptop", "作業員 1", "😀", "a".repeat(128), "😀".repeat(128)])(
-    "a label of %j is fine",
+    "accepts the label %j",
     (label) => {
       expect(refused(acquireRequest, { attempt, label })).toBeUndefined();
     },
   );
 
-  test.each(["1", "9007199254740993", "9223372036854775807"])("the token %s is exact", (token) => {
-    expect(parse(renewRequest, { attempt, token })).toEqual({
-      ok: true,
-      value: { attempt, token: BigInt(token) },
-    });
-  });
+  test.each(["1", "9007199254740993", "9223372036854775807"])(
+    "parses the token %s without rounding",
+    (token) => {
+      expect(parse(renewRequest, { attempt, token })).toEqual({
+        ok: true,
+        value: { attempt, token: BigInt(token) },
+      });
+    },
+  );
 
   test.each([
     "0",
@@ -94,14 +97,14 @@ describe("requests", () => {
     42,
     null,
     undefined,
-  ])("%j is no token", (token) => {
+  ])("rejects the token %j", (token) => {
     expect(refused(renewRequest, { attempt, token })).toEqual({
       field: "token",
       message: "token: give a decimal string from 1 to 9223372036854775807, without sign or leading zero",
     });
   });
 
-  test("the path of a field in a list is named", () => {
+  test("reports the path of an invalid field in a list", () => {
     const good = { resource: "shop/orders", attempt, token: "1" };
     expect(refused(renewalsRequest, { renewals: [good, { ...good, token: "x" }] })?.field).toBe(
       "renewals[1].token",
@@ -117,14 +120,14 @@ describe("requests", () => {
       expect(refused(renewalsRequest, { renewals })?.field).toBe("renewals");
   });
 
-  test("a name that a caller invents is shown short, on one line and harmless", () => {
+  test("truncates and sanitizes an unknown field name in the error", () => {
     const message = refused(acquireRequest, { attempt, [`a\u001b\n${"x".repeat(500)}`]: 1 })?.message ?? "";
     expect(message).toMatch(/^unknown field a\?\?x+…: correct its name, or remove it$/);
     expect(message.length).toBeLessThan(120);
   });
 });
 
-describe("answers", () => {
+describe("responses", () => {
   const answer = {
     resource: "shop/orders" as const,
     token: 9_007_199_254_740_993n as Token,
@@ -136,17 +139,17 @@ describe("answers", () => {
     advanced: true,
   };
 
-  test("a token goes out as text and comes back exact", () => {
+  test("round-trips a token as a string without rounding", () => {
     const wire: unknown = JSON.parse(JSON.stringify(z.encode(acquireAnswer, answer)));
     expect(wire).toMatchObject({ token: "9007199254740993" });
     expect(acquireAnswer.parse(wire)).toEqual(answer);
   });
 
-  test("what a newer coordinator adds is passed over", () => {
+  test("ignores fields added by a newer coordinator", () => {
     expect(acquireAnswer.parse({ ...z.encode(acquireAnswer, answer), more: 1 })).toEqual(answer);
   });
 
-  test("the state has the five items of the record", () => {
+  test("the state includes resource, token, holder, expiry and update time", () => {
     expect(Object.keys(stateAnswer.shape)).toEqual(
       expect.arrayContaining(["resource", "highestToken", "holder", "leaseExpiry", "updated"]),
     );

@@ -1,9 +1,9 @@
 /**
- * The coordinator's API: bodies of requests and answers.
+ * Request and response bodies of the coordinator's API.
  *
- * Requests are strict: an unknown field is refused by its path. Answers are read leniently, so that a newer
- * coordinator can add to them. Tokens are decimal strings on the wire and {@link Token} in memory: read with
- * {@link parse} or `schema.parse`, write with `z.encode(schema, answer)`.
+ * Requests are strict: an unknown field is rejected with its path. Responses are parsed leniently, so that a newer
+ * coordinator can add fields. Tokens are decimal strings on the wire and {@link Token} in memory: decode with {@link
+ * parse} or `schema.parse`, and encode with `z.encode`.
  */
 import { z } from "zod";
 import { lossReasons } from "../core/loss.ts";
@@ -11,9 +11,9 @@ import { guarantees } from "../core/resource.ts";
 import { problemSchema } from "./problem.ts";
 import { attemptText, peopleText, resourceText, tokenCodec } from "./text.ts";
 
-/** Longest that an acquire waits for the resource in one call, in milliseconds. */
+/** Maximum time that one acquire request waits. */
 export const waitMaxMs = 30_000;
-/** Most renewals in one call. */
+/** Maximum number of renewals in one request. */
 const renewalsMax = 64;
 /** Largest request body, in bytes. */
 export const bodyMaxBytes = 32_768;
@@ -37,10 +37,10 @@ const token = tokenCodec.describe("The token that this attempt was granted: a de
 const resource = resourceText.describe("`namespace/name`.");
 const term = {
   leaseDurationMs: ms.describe(
-    "The term, in milliseconds from the moment the request was sent; it ends the earlier promise.",
+    "Lease duration in milliseconds, from when the request was sent. It replaces the previous deadline.",
   ),
   renewAfterMs: ms.describe(
-    "Renew this many milliseconds after the request was sent: at most a third of the term.",
+    "Renew this many milliseconds after the request was sent: at most a third of the lease duration.",
   ),
 };
 
@@ -51,32 +51,34 @@ export const acquireRequest = request({
     .describe(
       `Milliseconds to wait while the resource is busy: 0 … ${waitMaxMs}, default 0. To wait longer, repeat the request with the same attempt. Send the time already waited in the \`Fenceline-Waited-Ms\` header to keep the queue position on any replica.`,
     ),
-  label: peopleText
-    .optional()
-    .describe("What people see as the holder's name: 1 … 128 printable characters."),
+  label: peopleText.optional().describe("Display name of the holder: 1 … 128 printable characters."),
 });
 export type AcquireRequest = z.infer<typeof acquireRequest>;
 
 export const acquireAnswer = z.object({
   resource,
   token: token.describe("The fencing token: higher than every one granted before."),
-  attempt: z.string().describe("The attempt, repeated."),
-  holder: z.string().describe("`pod:<uid>/<attempt>` or `user:<hash>/<attempt>`: as the Lease names it."),
+  attempt: z.string().describe("The attempt UUID from the request."),
+  holder: z
+    .string()
+    .describe("`pod:<uid>/<attempt>` or `user:<hash>/<attempt>`: the Lease's holderIdentity."),
   ...term,
   configuredDurationMs: ms
     .optional()
     .describe(
       "The resource's lease duration. If less than half of it remains when this response arrives, renew before starting work.",
     ),
-  guarantee: z.enum(guarantees).describe("What the boundary makes true of this token."),
+  guarantee: z.enum(guarantees).describe("The guarantee that applies to this token."),
   advanced: z
     .boolean()
-    .describe("Every lower token is refused from now on. False with `OnFirstWrite` and without a boundary."),
+    .describe(
+      "Whether the boundary already rejects all lower tokens. False with `OnFirstWrite` and without a boundary.",
+    ),
   openEffects: z
     .int()
     .optional()
     .describe(
-      "Effects outside that have no known end: what owners before may have left. `fenceline effects list` names them. Left out where there is no ledger.",
+      "Number of unresolved side effects, which previous holders may have left. `fenceline effects list` shows them. Absent without a ledger.",
     ),
 });
 
@@ -92,21 +94,21 @@ export type ReleaseRequest = z.infer<typeof releaseRequest>;
 export const releaseAnswer = z.object({
   released: z
     .boolean()
-    .describe("False: this attempt did not hold the resource (any more); nothing was changed."),
-  reason: z.enum(lossReasons).optional().describe("Why it did not."),
+    .describe("False if this attempt was not the holder. Nothing was changed in that case."),
+  reason: z.enum(lossReasons).optional().describe("Why the attempt was not the holder."),
 });
 export type ReleaseAnswer = z.infer<typeof releaseAnswer>;
 
 export const forceReleaseRequest = request({
-  reason: peopleText.describe("Why it is taken away, for the record: 1 … 128 printable characters."),
+  reason: peopleText.describe("Reason to record for the forced release: 1 … 128 printable characters."),
 });
 export type ForceReleaseRequest = z.infer<typeof forceReleaseRequest>;
 
 export const forceReleaseAnswer = z.object({
-  released: z.boolean().describe("False: nobody held it."),
-  holder: z.string().optional().describe("Whom it was taken from: as the Lease named it."),
-  holderName: z.string().optional().describe("What people call that one: label, pod or identity."),
-  token: token.optional().describe("The token that was taken away."),
+  released: z.boolean().describe("False if the resource had no holder."),
+  holder: z.string().optional().describe("Identity of the removed holder."),
+  holderName: z.string().optional().describe("Display name of the removed holder: label, pod or identity."),
+  token: token.optional().describe("Token of the removed holder."),
 });
 export type ForceReleaseAnswer = z.infer<typeof forceReleaseAnswer>;
 
@@ -124,21 +126,18 @@ export const renewalsAnswer = z.object({
     .array(
       z.object({
         resource,
-        attempt: z.string().describe("The attempt, repeated."),
-        renewed: renewAnswer.optional().describe("The new term; left out where a problem is given."),
-        problem: problemSchema.optional().describe("Why it was not renewed."),
+        attempt: z.string().describe("The attempt UUID from the request."),
+        renewed: renewAnswer.optional().describe("The new lease timing. Absent if `problem` is set."),
+        problem: problemSchema.optional().describe("Why the renewal failed."),
       }),
     )
     .describe("One result per renewal, in the same order."),
 });
 export type RenewalsAnswer = z.infer<typeof renewalsAnswer>;
 
-/**
- * What is known of a resource, for people and scripts: answered by the coordinator and printed by
- * `fenceline get -o json`. It decides nothing.
- */
+/** The informational state of a resource, returned by the coordinator and printed by `fenceline get -o json`. */
 export const stateAnswer = z.object({
-  resource: resource.describe("Id of the resource: `namespace/name`."),
+  resource: resource.describe("ID of the resource: `namespace/name`."),
   highestToken: z
     .string()
     .describe(
@@ -147,33 +146,35 @@ export const stateAnswer = z.object({
   holder: z
     .string()
     .nullable()
-    .describe("Id of the owner, `pod:<uid>/<attempt>` or `user:<hash>/<attempt>`; null if free."),
-  holderPod: z.string().nullable().describe("Name of the owner's pod, where there is one."),
-  holderLabel: z.string().nullable().describe("The owner's own words about itself."),
-  acquired: z.string().nullable().describe("When the owner got it: RFC 3339."),
+    .describe("Identity of the holder, `pod:<uid>/<attempt>` or `user:<hash>/<attempt>`; null if free."),
+  holderPod: z.string().nullable().describe("Name of the holder's pod, if any."),
+  holderLabel: z.string().nullable().describe("Display name supplied by the holder."),
+  acquired: z.string().nullable().describe("When the lease was acquired: RFC 3339."),
   leaseExpiry: z
     .string()
     .nullable()
     .describe(
-      "When the lease ends unless renewed: RFC 3339, by the clocks of others, for people only. Null if free.",
+      "When the lease ends unless renewed: RFC 3339. Informational, because it depends on other machines' clocks. Null if free.",
     ),
-  expired: z.boolean().describe("The lease has run out and nobody has taken it yet."),
-  updated: z.string().nullable().describe("When the record last changed: RFC 3339."),
+  expired: z.boolean().describe("The lease has expired and has not been taken over yet."),
+  updated: z.string().nullable().describe("When the Lease last changed: RFC 3339."),
   transitions: z
     .int()
-    .describe("How often the Lease changed hands since it was made. Not a token: it restarts."),
-  waiters: z.int().describe("Attempts that wait: on this replica, or as last reported by all."),
-  guarantee: z.enum(guarantees).describe("What the boundary makes true."),
-  ready: z.boolean().describe("Tokens are granted."),
-  condition: z.string().nullable().describe("Where not ready: the condition that fails, as `Type/Reason`."),
+    .describe(
+      "Ownership transfers since the Lease was created. Not usable as a token, because it can reset.",
+    ),
+  waiters: z.int().describe("Number of waiters: on this replica, or as last reported by all replicas."),
+  guarantee: z.enum(guarantees).describe("The guarantee in effect."),
+  ready: z.boolean().describe("Whether tokens can be granted."),
+  condition: z.string().nullable().describe("If not ready, the failing condition, as `Type/Reason`."),
   suspended: z.boolean().describe("`spec.suspend`."),
-  durationSeconds: z.int().describe("Length of a term in seconds."),
-  store: z.string().describe("Where the sequence is kept: `Status` or `PostgreSQL`."),
+  durationSeconds: z.int().describe("Lease duration in seconds."),
+  store: z.string().describe("Token store: `Status` or `PostgreSQL`."),
   boundary: z.string().describe("Type of the boundary."),
 });
 export type StateAnswer = z.infer<typeof stateAnswer>;
 
-/** Paths of the API. `namespace` and `name` are put in as they are: both are safe in a path. */
+/** API paths. Valid namespaces and names need no URL encoding. */
 export const paths = {
   resource: (namespace: string, name: string) => `/v1/namespaces/${namespace}/resources/${name}`,
   renewals: "/v1/renewals",

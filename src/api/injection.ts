@@ -1,13 +1,13 @@
-/** How a pod opts in, what its annotations may say, and the words of AdmissionReview v1. */
+/** The opt-in label, the pod annotations and the AdmissionReview v1 schema. */
 import { z } from "zod";
 import { containersAnnotation, proxiesAnnotation } from "../core/pod-roles.ts";
 import { objectMetaSchema } from "./k8s.ts";
 import { group } from "./names.ts";
 
-/** On the pod or its template. */
+/** The opt-in label of a pod or pod template. */
 export const injectLabel = `${group}/inject`;
 
-/** Of the pod; frozen once it is made. Any other annotation of our group is refused as a misspelt one. */
+/** Immutable after pod creation. Any other annotation in our group is rejected as a likely typo. */
 export const podAnnotations = {
   resources: `${group}/resources`,
   onLoss: `${group}/on-loss`,
@@ -21,23 +21,23 @@ export const podAnnotations = {
   agentMemory: `${group}/agent-memory`,
 } as const;
 
-/** The image that the agent is started from, without a tag, unless the installation says otherwise. */
+/** Default repository of the agent image. */
 export const imageRepository = "ghcr.io/fenceline/fenceline";
 
-/** Where the API server sends pods to, on the port of the coordinator. */
+/** The webhook's path, served on the coordinator's port. */
 export const injectPath = "/v1/admission/pods";
 
-/** ConfigMap in each namespace that has FencedResources: the authorities that sign the coordinator's certificate. */
+/** The ConfigMap with the coordinator's CA bundle, in each namespace that has FencedResources. */
 export const authorityMap = "fenceline-ca";
 export const authorityKey = "ca.crt";
 
-/** Names of the webhook's configuration, and of the one webhook in it. */
+/** Name of both the MutatingWebhookConfiguration and its only webhook. */
 export const webhookName = `inject.${group}`;
 
-/** Longest AdmissionReview that is read, in bytes. */
+/** Maximum size of an AdmissionReview. */
 export const reviewMaxBytes = 524_288;
 
-/** How numbers are written in annotations. Policies read them by the same patterns. */
+/** Formats of numeric annotations, shared with the admission policies. */
 export const shapes = {
   seconds: /^[1-9]\d{0,5}$/,
   cpu: /^(?:(\d{1,4})m|(\d(?:\.\d{1,3})?))$/,
@@ -69,17 +69,17 @@ export const limitRangeSchema = z.object({
   spec: z.object({ limits: z.array(limitRangeItem).nullish() }),
 });
 
-/** Bounds of the agent's resources: thousandths of a core, and MiB. */
+/** Bounds of the agent's resources, in millicores and MiB. */
 export const agentBounds = { cpu: { least: 10, most: 1000 }, memory: { least: 48, most: 512 } } as const;
 
-/** A CPU quantity in thousandths of a core; undefined where it is none or out of bounds. */
+/** Parses a CPU quantity into millicores. Returns undefined if it is invalid or out of bounds. */
 export const readCpu = (text: string): number | undefined => {
   const [, milli, cores] = shapes.cpu.exec(text) ?? [];
   const value = milli === undefined ? Math.round(Number(cores) * 1000) : Number(milli);
   return value >= agentBounds.cpu.least && value <= agentBounds.cpu.most ? value : undefined;
 };
 
-/** A memory quantity in MiB; undefined where it is none or out of bounds. */
+/** Parses a memory quantity into MiB. Returns undefined if it is invalid or out of bounds. */
 export const readMemory = (text: string): number | undefined => {
   const value = Number(shapes.memory.exec(text)?.[1]);
   return value >= agentBounds.memory.least && value <= agentBounds.memory.most ? value : undefined;
@@ -92,11 +92,11 @@ type PodFields = Readonly<Record<string, unknown>>;
 const isFields = (value: unknown): value is PodFields =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** Lists longer than any pod's are not looked into. */
+/** Longer lists are rejected without being traversed. */
 const listMax = 2048;
 const containersMax = 256;
 
-// Made by hand, because most of what they hold is never looked at: a schema would visit every entry of a hostile pod.
+// Shallow checks: most entries are never read, and a full schema would visit every entry of a hostile pod.
 const fields = z.custom<PodFields>(isFields, { error: "give an object" });
 const objects = z
   .custom<readonly PodFields[]>(
@@ -123,7 +123,7 @@ const containers = z
   .max(containersMax, { error: `more than ${containersMax} containers` })
   .pipe(z.array(containerSchema));
 
-/** Of a pod that is to be made: what injection looks at. */
+/** The fields of a new pod that injection reads. */
 export const podToInject = z.object({
   metadata: z.object({ labels: fields.nullish(), annotations: fields.nullish(), ownerReferences: objects }),
   spec: z.object({

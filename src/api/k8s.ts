@@ -1,7 +1,7 @@
-/** Shapes of Kubernetes' own objects, as far as they are read here. Unknown fields are left out. */
+/** Schemas of built-in Kubernetes objects, limited to the fields that Fenceline reads. Other fields are dropped. */
 import { z } from "zod";
 
-/** Never an empty text where there must be one: an object without uid or resourceVersion cannot be written back. */
+/** Must not be empty: an object without a uid or resourceVersion cannot be updated safely. */
 const text = z.string().min(1);
 
 export const objectMetaSchema = z.object({
@@ -14,7 +14,7 @@ export const objectMetaSchema = z.object({
   deletionTimestamp: z.string().optional(),
   labels: z.record(z.string(), z.string()).optional(),
   annotations: z.record(z.string(), z.string()).optional(),
-  // Kept as they came, because a PUT that leaves them out removes them.
+  // Preserved, because a PUT that omits them removes them.
   finalizers: z.array(z.string()).optional(),
   ownerReferences: z.array(z.unknown()).optional(),
 });
@@ -39,7 +39,7 @@ export const configMapSchema = z.object({
 });
 export type ConfigMapObject = z.infer<typeof configMapSchema>;
 
-/** Written back as a whole, so everything is kept. */
+/** Preserves unknown fields, because the whole object is written back. */
 export const webhookConfigurationSchema = z.looseObject({
   metadata: z.looseObject(objectMetaSchema.shape),
   webhooks: z
@@ -78,7 +78,7 @@ const containerNameSchema = z.object({
   restartPolicyRules: z.array(z.unknown()).optional(),
 });
 
-/** What the controller needs to know of a pod: who it is, and whether its containers have ended. */
+/** The pod fields that the controller needs: identity and container state. */
 export const podSchema = z.object({
   metadata: objectMetaSchema.omit({ finalizers: true, ownerReferences: true }),
   spec: z.object({
@@ -101,7 +101,7 @@ const conditionsSchema = z
   .array(z.object({ type: z.string(), status: z.string(), reason: z.string().optional() }))
   .optional();
 
-/** A pod of an attempt at a task: also who ended it, where that was not the app. */
+/** A task attempt's pod, including the fields that show an external cause of termination. */
 export const attemptPodSchema = podSchema.extend({
   status: z
     .object({
@@ -115,7 +115,7 @@ export const attemptPodSchema = podSchema.extend({
 });
 export type AttemptPod = z.infer<typeof attemptPodSchema>;
 
-/** A Job as far as it is read. It is made whole, and changed by patch alone. */
+/** The Job fields that the controller reads. The schema is partial, so change Jobs only by patch. */
 export const jobSchema = z.object({
   metadata: objectMetaSchema.extend({ ownerReferences: z.array(z.object({ uid: z.string() })).optional() }),
   spec: z.object({
@@ -128,7 +128,7 @@ export const jobSchema = z.object({
 });
 export type JobObject = z.infer<typeof jobSchema>;
 
-/** What the API server says of a request that it did not carry out. */
+/** The Status body of an API server error. */
 export const statusSchema = z.object({
   kind: z.literal("Status"),
   message: z.string().optional(),
@@ -152,7 +152,7 @@ export const watchEventSchema = z.object({ type: z.string(), object: z.unknown()
 
 export const bookmarkSchema = z.object({ metadata: z.object({ resourceVersion: text }) });
 
-/** Metadata of an object that could not be read as its kind, to say which one it was. */
+/** Identifies an object that failed to parse as its kind. */
 export const anyObjectSchema = z.object({
   metadata: z.object({
     name: z.string().optional(),

@@ -1,9 +1,9 @@
-/** A kubeconfig file, as far as it is read here. Entries that the chosen context does not name may be broken. */
+/** The kubeconfig fields that Fenceline reads. Entries unused by the selected context may be invalid. */
 import { z } from "zod";
 
 const text = z.string().min(1);
 
-/** An empty value, or none, is as good as a field that is not there. */
+/** Treats null and the empty string as unset. */
 const maybe = z
   .string()
   .nullish()
@@ -80,7 +80,7 @@ export const userEntrySchema = z.object({
       "auth-provider": z.looseObject({ name: text }).nullish(),
     })
     .refine((user) => user.token === undefined || (user.username ?? user.password) === undefined, {
-      error: "it stands beside username or password: give one of them",
+      error: "it conflicts with username or password: give one of them",
       path: ["token"],
     })
     .nullish()
@@ -89,7 +89,7 @@ export const userEntrySchema = z.object({
 export type KubeconfigUser = NonNullable<z.infer<typeof userEntrySchema>["user"]>;
 export type KubeconfigCluster = z.infer<typeof clusterEntrySchema>["cluster"];
 
-/** What a credential plugin prints. */
+/** The output of a credential plugin. */
 export const execCredentialSchema = z.object({
   apiVersion: z.string(),
   kind: z.literal("ExecCredential"),

@@ -2,8 +2,8 @@ import { z } from "zod";
 import { objectMetaSchema } from "./k8s.ts";
 
 /**
- * A `coordination.k8s.io/v1` Lease. Its times stay the texts that they came as: whether a record changed is seen by
- * comparing them, and a text that goes through a number and back need not be the same.
+ * A `coordination.k8s.io/v1` Lease. Timestamps stay strings: changes are detected by comparing them, and converting to
+ * a number and back could alter them.
  */
 export const leaseSchema = z.object({
   metadata: objectMetaSchema,

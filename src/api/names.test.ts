@@ -10,13 +10,13 @@ const name = fc
   .filter((text) => text.length <= 253);
 const label = /^[a-z0-9]([-a-z0-9_.]{0,61}[a-z0-9])?$/;
 
-describe("names of what belongs to a resource", () => {
-  test("are the resource's own where there is room", () => {
+describe("names derived from a resource", () => {
+  test("contain the whole resource name if it fits", () => {
     expect(leaseName("orders")).toBe("fenceline-orders");
     expect(resourceLabelValue("orders")).toBe("orders");
   });
 
-  test("are valid, and differ where the resources do", () => {
+  test("are valid and distinct for distinct resources", () => {
     fc.assert(
       fc.property(name, name, (a, b) => {
         expect(nameText.safeParse(leaseName(a)).success).toBe(true);
@@ -28,21 +28,21 @@ describe("names of what belongs to a resource", () => {
     );
   });
 
-  test("differ for two of 253 characters with a common start", () => {
+  test("differ for 253-character names with a common prefix", () => {
     const [a, b] = ["a", "b"].map((end) => "n".repeat(252) + end) as [string, string];
     expect(leaseName(a)).not.toBe(leaseName(b));
     expect(leaseName(a)).toHaveLength(253);
     expect(resourceLabelValue(a)).not.toBe(resourceLabelValue(b));
   });
 
-  test("cannot be met by naming a resource like a hashed one", () => {
+  test("do not collide when a resource is named like a hashed name", () => {
     const long = "n".repeat(253);
     const forged = leaseName(long).slice("fenceline-".length);
     expect(leaseName(forged)).not.toBe(leaseName(long));
     expect(resourceLabelValue(resourceLabelValue(long))).not.toBe(resourceLabelValue(long));
   });
 
-  test("stay valid where a long name is cut at a dot", () => {
+  test("stay valid when a long name is truncated at a dot", () => {
     for (const at of [190, 201, 202, 203, 204]) {
       const cut = `${"n".repeat(at)}.${"n".repeat(252 - at)}`;
       expect(nameText.safeParse(leaseName(cut)).success).toBe(true);
@@ -50,12 +50,12 @@ describe("names of what belongs to a resource", () => {
     }
   });
 
-  test("one name in two namespaces has two sequences", () => {
+  test("give same-named resources in different namespaces separate sequences", () => {
     expect(sequenceName("shop/orders")).not.toBe(sequenceName("shop2/orders"));
     expect(sequenceName("shop/orders")).toMatch(/^[0-9a-f]{64}$/);
   });
 
-  test("never meet the leader's Lease", () => {
+  test("never collide with the leader election Lease", () => {
     fc.assert(
       fc.property(name, (each) => {
         expect(leaseName(each)).not.toBe(leaderLease);

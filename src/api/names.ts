@@ -1,4 +1,4 @@
-/** Every name that Fenceline gives to something in a cluster, and every word that its status and events use. */
+/** Names of Fenceline's cluster objects, labels, annotations, conditions and events. */
 import { createHash } from "node:crypto";
 import type { Guarantee } from "../core/resource.ts";
 
@@ -9,33 +9,33 @@ export const apiVersion = `${group}/${version}`;
 /** Audience of the bearer tokens that the coordinator accepts. */
 export const audience = "fenceline";
 
-/** Verbs of our own on `fencedresources.fenceline.dev`, asked by SubjectAccessReview and by policies. */
+/** Custom RBAC verbs on `fencedresources.fenceline.dev`, checked by SubjectAccessReviews and admission policies. */
 export type Verb = "acquire" | "force" | "reconcile";
 
-/** Where the controller lives unless the installation says otherwise. */
+/** Default namespace of the controller. */
 export const systemNamespace = "fenceline-system";
-/** The service account of controller and coordinator unless the installation says otherwise. */
+/** Default ServiceAccount of the controller and coordinator. */
 export const systemAccount = "fenceline-controller";
-/** The Service of coordinator and webhook unless the installation says otherwise. */
+/** Default Service of the coordinator and webhook. */
 export const systemService = "fenceline";
-/** That of the gateway. */
+/** Default Service of the gateway. */
 export const gatewayService = "fenceline-gateway";
 
-/** The leader-election Lease in the system namespace: no resource's Lease can be called like this. */
+/** The leader election Lease in the system namespace. It cannot collide with a resource's Lease name. */
 export const leaderLease = "controller.fenceline.dev";
 
-/** On Leases: which resource this one belongs to. Carries {@link resourceLabelValue}; only we may set or remove it. */
+/** Labels a Lease with its resource's {@link resourceLabelValue}. Only Fenceline may set or remove it. */
 export const resourceLabel = "fenceline.dev/resource";
 
-/** What the protocol keeps in a Lease. Flat, so that admission rules and people can read it. */
+/** Protocol state stored in a Lease, as separate annotations so that admission policies and operators can read it. */
 export const leaseAnnotations = {
-  /** Full name of the resource, also where the label had to be shortened. */
+  /** Full name of the resource, which the label may truncate. */
   resource: "fenceline.dev/resource",
   /** Highest token granted by this Lease. */
   token: "fenceline.dev/token",
-  /** Last token that may be spent without asking the sequence. */
+  /** End of the reserved token range. Higher tokens need a new reservation from the sequence. */
   ceiling: "fenceline.dev/token-ceiling",
-  /** The Lease's own uid when token and ceiling were written; they count under no other. */
+  /** The Lease's uid when token and ceiling were written. They are invalid under any other uid. */
   creditUid: "fenceline.dev/credit-uid",
   /** The last ended attempts, each with its reason. */
   ended: "fenceline.dev/ended",
@@ -47,31 +47,31 @@ export const leaseAnnotations = {
   format: "fenceline.dev/format",
   /** Pod of the holder. */
   holderPod: "fenceline.dev/holder-pod",
-  /** The holder's own words about itself. */
+  /** Display name supplied by the holder. */
   holderLabel: "fenceline.dev/holder-label",
-  /** Who took the Lease away by force, and why; until the next grant. */
+  /** Who force-released the Lease, and why. Cleared by the next grant. */
   forced: "fenceline.dev/forced",
 } as const;
 
-/** On a FencedSequence: must repeat `spec.resource` before a DELETE is let through. */
+/** Must equal a FencedSequence's `spec.resource`, or a CRD's name, before admission allows its deletion. */
 export const confirmDelete = "fenceline.dev/confirm-delete";
 
-/** On a FencedResource: codes of findings of `fenceline doctor` that its owner knows and accepts. */
+/** On a FencedResource: the codes of accepted `fenceline doctor` findings. */
 export const acceptAnnotation = "fenceline.dev/accept";
 
 const hash = (text: string): string => createHash("sha256").update(text).digest("hex");
 
-/** Hexadecimal digits of the hash that stands for the cut part of a name: 160 bits. */
+/** Length of the hash suffix of a truncated name: 160 bits in hexadecimal. */
 const hashDigits = 40;
 
 /**
- * `prefix` and `name` in fewer than `limit` characters, or, where that is too long, in exactly `limit` with a hash at
- * the end. As no whole name is as long as a cut one, the two can never meet.
+ * Returns `prefix + name` if it is shorter than `limit`. Otherwise returns exactly `limit` characters ending in a hash.
+ * The lengths differ, so truncated and untruncated names cannot collide.
  */
 const fitted = (prefix: string, name: string, limit: number): string => {
   if (prefix.length + name.length < limit) return prefix + name;
   const head = name.slice(0, limit - prefix.length - hashDigits - 1);
-  // A name's part may not end in a dot or a dash.
+  // A DNS label must not end in a dot or a dash.
   const clean = head.replace(/[.-]+$/, (end) => "x".repeat(end.length));
   return `${prefix}${clean}-${hash(name).slice(0, hashDigits)}`;
 };
@@ -85,9 +85,9 @@ export const resourceLabelValue = (name: string): string => fitted("", name, 63)
 /** Name of the cluster-scoped FencedSequence of `namespace/name`. */
 export const sequenceName = (resource: `${string}/${string}`): string => hash(resource);
 
-/** What each guarantee means, for people who read no manual. */
+/** A short user-facing explanation of each guarantee. */
 export const guaranteeMeaning: Readonly<Record<Guarantee, string>> = {
-  Fenced: "stale writes are refused at the boundary",
+  Fenced: "stale writes are rejected at the boundary",
   Idempotent: "each effect happens once per key",
   Advisory: "reduces overlap, does not exclude it",
 };
@@ -95,10 +95,10 @@ export const guaranteeMeaning: Readonly<Record<Guarantee, string>> = {
 export const conditionTypes = ["Ready", "LeaseBound", "BoundaryGuarded", "TokensConsistent"] as const;
 export type ConditionType = (typeof conditionTypes)[number];
 
-/** A condition that is there only while it is true: nobody knows what became of some effects outside. */
+/** Present only while true: at least one side effect has an unknown outcome. */
 export const reconciliationCondition = { type: "NeedsReconciliation", reason: "EffectUnknown" } as const;
 
-/** Why a condition stands as it stands. The first of each list is the one of `True`. */
+/** The reasons of each condition. The first in each list applies when it is `True`. */
 export const conditionReasons = {
   Ready: ["Ready", "Suspended", "InvalidSpec", "LeaseNotBound", "BoundaryNotGuarded", "TokensNotConsistent"],
   LeaseBound: ["Bound", "LeaseMissing", "ForeignLease", "NewerFormat", "LeaseRefused"],
@@ -131,16 +131,16 @@ export const conditionReasons = {
 } as const satisfies Record<ConditionType, readonly string[]>;
 export type ConditionReason<T extends ConditionType = ConditionType> = (typeof conditionReasons)[T][number];
 
-/** Of a FencedTask; `kubectl wait --for=condition=Complete` and Argo CD know the first two from Jobs. */
+/** FencedTask conditions. The first two match a Job's, for `kubectl wait --for=condition=Complete` and Argo CD. */
 export const taskConditionTypes = ["Complete", "Failed", "NeedsReconciliation"] as const;
 
-/** On a pod, its Job, or the template of either: the FencedTask, in the same namespace, that it is an attempt at. */
+/** Marks a pod, a Job or their template as an attempt of the named FencedTask in the same namespace. */
 export const taskLabel = "fenceline.dev/task";
 
-/** The API server puts it on each pod of a Job. */
+/** Set by the API server for each pod of a Job. */
 export const jobNameLabel = "batch.kubernetes.io/job-name";
 
-/** Reasons of the events on a FencedResource or FencedTask, and whether an operator should look at them. */
+/** The type of each event on a FencedResource or FencedTask, by reason. */
 export const eventTypes = {
   TokenGranted: "Normal",
   LeaseReleased: "Normal",

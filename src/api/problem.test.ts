@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { problem, problems, problemSchema } from "./problem.ts";
 
-test("every code has the status that was published", () => {
+test("every code keeps its released HTTP status", () => {
   const statuses = Object.fromEntries(Object.entries(problems).map(([code, { status }]) => [code, status]));
   expect(statuses).toEqual({
     busy: 409,
@@ -40,7 +40,7 @@ test("every code has the status that was published", () => {
   });
 });
 
-test("a body names its code twice and says what its code adds", () => {
+test("a problem includes its type, code and extension members", () => {
   expect(
     problem("busy", "shop/orders is held by worker-a", { holder: "pod:a/1", aheadOnThisReplica: 2 }),
   ).toEqual({
@@ -58,7 +58,7 @@ test("titles are one line", () => {
   for (const { title } of Object.values(problems)) expect(title).toMatch(/^[A-Z][^\n]*\.$/);
 });
 
-test("what is no problem of ours is not read as one", () => {
+test("parses only Fenceline problems and keeps their unknown members", () => {
   for (const body of [undefined, "<html>", { code: "nginx" }, { ...problem("busy", ""), code: "other" }])
     expect(problemSchema.safeParse(body).data).toBeUndefined();
   expect(problemSchema.safeParse({ ...problem("busy", "x"), more: 1 }).data).toMatchObject({

@@ -1,4 +1,4 @@
-/** Error answers: RFC 9457 `application/problem+json`, with a stable code. */
+/** Error responses: RFC 9457 `application/problem+json`, with a stable code. */
 import { z } from "zod";
 import { type ProblemCode, problems } from "./problem-codes.ts";
 
@@ -10,28 +10,31 @@ const isProblemCode = (text: string): text is ProblemCode => Object.hasOwn(probl
 
 const codes = Object.keys(problems).filter(isProblemCode);
 
-/** Members that a problem may carry beside those that its code decides. */
+/** Optional extension members. */
 const extras = z.object({
   resource: z.string().optional().describe("`namespace/name` of the resource."),
-  holder: z.string().optional().describe("With `busy`: who holds the resource, as the Lease says it."),
-  holderName: z.string().optional().describe("With `busy`: the same for people, its label or its pod."),
+  holder: z.string().optional().describe("With `busy`: identity of the current holder."),
+  holderName: z.string().optional().describe("With `busy`: the holder's label or pod name."),
   aheadOnThisReplica: z
     .int()
     .min(0)
     .optional()
-    .describe("With `busy`: attempts that wait before this one, on the replica that answered."),
+    .describe("With `busy`: waiters ahead of this attempt on the responding replica."),
   reason: z
     .string()
     .optional()
-    .describe("With `lost`: `superseded`, `released`, `forced` or `deleted`; else a short word."),
-  token: z.string().optional().describe("With stale tokens: the highest token that the boundary knows."),
-  field: z.string().optional().describe("With `invalid_request`: path of the field, `body` for the whole."),
+    .describe(
+      "With `lost`: `superseded`, `released`, `forced` or `deleted`. Otherwise a short machine-readable reason.",
+    ),
+  token: z.string().optional().describe("With stale tokens: the boundary's high-water mark."),
+  field: z
+    .string()
+    .optional()
+    .describe("With `invalid_request`: path of the field, or `body` for the entire request."),
   condition: z
     .string()
     .optional()
-    .describe(
-      "With `not_ready`, and where a boundary does not answer: the condition that fails, as `Type/Reason`.",
-    ),
+    .describe("With `not_ready`, or if a boundary is unreachable: the failing condition, as `Type/Reason`."),
   location: z.string().optional().describe("With `redirect_blocked`: the URL that the provider pointed to."),
   upstream: z
     .object({
@@ -41,23 +44,23 @@ const extras = z.object({
     })
     .optional()
     .describe("With `effect_expired`: the provider's response, if only its body was not stored."),
-  retryAfterMs: z.int().min(0).optional().describe("Milliseconds after which asking again makes sense."),
+  retryAfterMs: z.int().min(0).optional().describe("Suggested delay before a retry, in milliseconds."),
 });
 export type ProblemExtras = z.infer<typeof extras>;
 
-/** The body. A reader keeps unknown members, as RFC 9457 asks. */
+/** The problem body. Unknown members are kept, because RFC 9457 allows extensions. */
 export const problemSchema = z.looseObject({
   type: z.string().describe("`urn:fenceline:problem:<code>`."),
-  code: z.enum(codes).describe("What went wrong, stable."),
-  title: z.string().describe("The code in one sentence."),
+  code: z.enum(codes).describe("Stable error code."),
+  title: z.string().describe("One-sentence summary of the code."),
   status: z.int().min(400).max(599).describe("The HTTP status, repeated."),
-  detail: z.string().optional().describe("One line: what happened, to what, what to do."),
+  detail: z.string().optional().describe("The affected object, the cause and the fix, on one line."),
   ...extras.shape,
 });
 
 export type Problem = z.infer<typeof problemSchema>;
 
-/** The body for `code`. `detail` is one line for people. */
+/** Builds the body for `code`. `detail` is one human-readable line. */
 export const problem = (code: ProblemCode, detail: string, extras: ProblemExtras = {}): Problem => ({
   type: `urn:fenceline:problem:${code}`,
   code,

@@ -17,7 +17,7 @@ const troubleOf = (status: FencedResource["status"]): string | undefined => {
     : undefined;
 };
 
-/** What the protocol needs of a FencedResource that the server sent, defaults filled in. */
+/** Converts a FencedResource to the protocol's view of it, with defaults applied. */
 export const resourceSpec = ({ metadata, spec, status }: FencedResource): ResourceSpec => ({
   namespace: metadata.namespace,
   name: metadata.name,

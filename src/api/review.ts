@@ -1,9 +1,9 @@
-/** Who is it, and may they: the virtual resources that the API server answers such questions by. */
+/** TokenReview and SubjectAccessReview, for authentication and authorization. */
 import { z } from "zod";
 
 export const tokenReviewPath = "/apis/authentication.k8s.io/v1/tokenreviews";
 export const accessReviewPath = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
-/** The same question about whoever asks. */
+/** Checks the caller's own permissions. */
 export const ownAccessReviewPath = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
 
 const user = z.object({
@@ -29,7 +29,7 @@ export const accessReview = z.object({
   status: z.object({ allowed: z.boolean(), reason: z.string().optional() }),
 });
 
-/** What a signed token claims of itself; nothing of it is proved. */
+/** Unverified JWT claims. */
 export const tokenClaims = z.object({
   aud: z.union([z.string(), z.array(z.string())]).optional(),
   /** Seconds since the epoch. */

@@ -1,4 +1,4 @@
-/** The API of tasks: what an attempt, and an operator, may say of one. Read and written as src/api/http.ts says. */
+/** Request and response bodies of the task API. The conventions of src/api/http.ts apply. */
 import { z } from "zod";
 import { taskStates } from "../core/task.ts";
 import { checkpointMaxBytes } from "./agent-config.ts";
@@ -6,46 +6,47 @@ import { request } from "./http.ts";
 import { attemptText, nameText, peopleText, tokenCodec } from "./text.ts";
 
 const under = {
-  attempt: attemptText.describe("UUID of the acquisition under which it works."),
-  token: tokenCodec.describe("The token that it was granted: a decimal string."),
+  attempt: attemptText.describe("The attempt UUID that acquired the resource."),
+  token: tokenCodec.describe("The token granted to the attempt: a decimal string."),
 };
 
 const sequence = z
   .int({ error: "give a whole number from 1" })
   .min(1, { error: "give a whole number from 1" })
-  .describe("Grows with each checkpoint: a whole number from 1.");
+  .describe("Increases with each checkpoint: a whole number from 1.");
 
-const valueMessage = `give a text of at most ${checkpointMaxBytes} bytes: keep more of it in a store of your own, and its name here`;
+const valueMessage = `give a text of at most ${checkpointMaxBytes} bytes: store larger data elsewhere and save a reference to it`;
 
 const value = z
   .string({ error: valueMessage })
   .refine((text) => Buffer.byteLength(text) <= checkpointMaxBytes, { error: valueMessage })
-  .describe(`What the next attempt needs to go on: up to ${checkpointMaxBytes} bytes.`);
+  .describe(`Data that the next attempt needs to resume: up to ${checkpointMaxBytes} bytes.`);
 
-const checkpoint = z
-  .object({ sequence, value })
-  .optional()
-  .describe("How far the work has come; left out where nobody said.");
+const checkpoint = z.object({ sequence, value }).optional().describe("The latest checkpoint, if any.");
 
 export const beginRequest = request({
   ...under,
   id: nameText
     .optional()
     .describe(
-      "Name of its Job. Where the task has ended and has no jobTemplate, a Job that it does not know begins it anew, as each run of a CronJob does. Left out: the attempt's UUID, and a task that has ended stays so.",
+      "Name of the attempt's Job. A new Job name restarts a finished task that has no jobTemplate, as each run of a CronJob does. If unset, the attempt's UUID is used and a finished task stays finished.",
     ),
   working: z
     .boolean()
     .default(false)
-    .describe("The work starts with the answer; else the task is `Leased` until its Job is seen to work."),
+    .describe(
+      "Whether work starts immediately. If false, the task is `Leased` until its Job is observed running.",
+    ),
 });
 export const beginAnswer = z.object({
-  id: z.string().describe("What the task calls this attempt."),
+  id: z.string().describe("ID of this attempt in the task's status."),
   checkpoint,
 });
 
 export const checkpointRequest = request({ ...under, sequence, value });
-export const checkpointAnswer = z.object({ sequence: sequence.describe("What is kept now.") });
+export const checkpointAnswer = z.object({
+  sequence: sequence.describe("Sequence number of the stored checkpoint."),
+});
 
 const outcomeMessage = "give Succeeded, Failed or Moved";
 
@@ -54,7 +55,7 @@ export const endRequest = request({
   outcome: z
     .enum(["Succeeded", "Failed", "Moved"], { error: outcomeMessage })
     .describe(
-      "How the work ended. `Moved`: it was stopped before its end, which is no failure; the next attempt goes on.",
+      "Outcome of the attempt. `Moved` means interrupted: it is not a failure, and the next attempt resumes the work.",
     ),
   reason: peopleText
     .optional()
@@ -63,36 +64,39 @@ export const endRequest = request({
     ),
 });
 
-const reason = peopleText.describe("Why, for the record: 1 … 128 printable characters.");
+const reason = peopleText.describe("Reason to record: 1 … 128 printable characters.");
 
-/** What operators say: they need the verb `reconcile` on the task's resource. */
+/** An operator decision. Requires the verb `reconcile` on the task's resource. */
 export const decideRequest = z.discriminatedUnion(
   "action",
   [
-    request({ action: z.literal("cancel").describe("No further attempt: the task has failed."), reason }),
     request({
-      action: z.literal("retry").describe("A task that has ended is begun anew."),
+      action: z.literal("cancel").describe("Marks the task as failed and starts no more attempts."),
       reason,
-      fromStart: z.boolean().default(false).describe("Forgets the checkpoint."),
     }),
     request({
-      action: z.literal("reconcile").describe("Somebody has looked, and says how it ended."),
+      action: z.literal("retry").describe("Restarts a finished task."),
+      reason,
+      fromStart: z.boolean().default(false).describe("Discards the checkpoint."),
+    }),
+    request({
+      action: z.literal("reconcile").describe("Records the outcome that an operator determined."),
       reason,
       outcome: z
         .enum(["Succeeded", "Failed"], { error: "give Succeeded or Failed" })
-        .describe("How it ended."),
+        .describe("The actual outcome."),
     }),
   ],
   { error: "give cancel, retry or reconcile" },
 );
 
-/** Of the task after what was said. */
+/** The task's state after the request. */
 export const taskAnswer = z.object({
   task: z.string().describe("`namespace/name`."),
   resource: z.string().describe("The resource that each attempt holds: `namespace/name`."),
-  state: z.enum(taskStates).describe("Where it stands."),
-  reason: z.string().describe("Why, as one word for programs."),
-  generation: z.string().describe("Token of the attempt that counts: a decimal string."),
+  state: z.enum(taskStates).describe("State of the task."),
+  reason: z.string().describe("Machine-readable reason for the state."),
+  generation: z.string().describe("Token of the current attempt: a decimal string."),
   checkpoint,
 });
 export type TaskStateAnswer = z.infer<typeof taskAnswer>;

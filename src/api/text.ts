@@ -1,8 +1,8 @@
-/** Texts that arrive from outside: tokens, attempts, names, and what people write. */
+/** Validation of untrusted strings: tokens, attempts, names and free text. */
 import { z } from "zod";
 import { parseToken, type Token } from "../core/token.ts";
 
-/** Digits only, so that a schema without code (CRD, policy, OpenAPI) can say it too. The end of the range is checked apart. */
+/** The token format as a pattern that CRDs, policies and OpenAPI can use. The upper bound is checked separately. */
 export const tokenPattern = "^(0|[1-9][0-9]{0,18})$";
 
 const tokenMessage = "give a decimal string from 1 to 9223372036854775807, without sign or leading zero";
@@ -27,14 +27,14 @@ const uuidMessage = "give a UUID, as in 0f8fad5b-d9cb-469f-a165-70867728950e";
 /** A UUID chosen by the caller for one acquisition. Kept in lower case: it is compared as text. */
 export const attemptText = z.uuid({ error: uuidMessage }).overwrite((text) => text.toLowerCase());
 
-/** Longest text that people give, in characters. */
+/** Maximum length of a label or reason, in characters. */
 export const textMax = 128;
 
 const textMessage = `give 1 to ${textMax} printable characters`;
 
 /**
- * What people write of themselves: 1 … 128 characters, none of them a control, a format or a line break, so that it
- * can be shown on any terminal and in any log.
+ * A user-supplied label or reason of 1 to 128 characters. Control, format and line break characters are rejected, so it
+ * is safe in terminals and logs.
  */
 export const peopleText = z
   .string({ error: textMessage })
@@ -70,11 +70,11 @@ export const resourceText = z.custom<`${string}/${string}`>(
   { error: resourceMessage },
 );
 
-/** What is wrong with a value that came from outside. */
+/** A validation error. */
 export interface InvalidInput {
   /** `renewals[0].token`; `body` for the value as a whole. */
   field: string;
-  /** One line that says what to give. */
+  /** One line that describes the expected value. */
   message: string;
 }
 
@@ -86,13 +86,13 @@ const fieldOf = (path: readonly PropertyKey[]): string =>
     return text === "" ? String(key) : `${text}.${String(key)}`;
   }, "") || "body";
 
-/** A name of the caller's own, shortened and without anything that a terminal would obey. */
+/** Truncates untrusted text and replaces its control characters, for display. */
 export const shown = (text: string, max = 64): string => {
   const plain = text.slice(0, max + 1).replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, "?");
   return plain.length <= max ? plain : `${plain.slice(0, max - 1)}…`;
 };
 
-/** Reads `value` by `schema`, or says in one line what is wrong with its first bad field. */
+/** Validates `value`, and reports the first invalid field on failure. */
 export const parse = <T>(schema: z.ZodType<T>, value: unknown): Parsed<T> => {
   const result = schema.safeParse(value);
   if (result.success) return { ok: true, value: result.data };

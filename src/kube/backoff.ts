@@ -1,6 +1,6 @@
 import type { Random } from "../runtime/clock.ts";
 
-/** Milliseconds until the next try: doubled with each failure, from half of it up, so that many do not come at once. */
+/** Capped exponential backoff, jittered between 50% and 100% to spread out retries. */
 export const backoffMs = (
   failures: number,
   { baseMs, ceilingMs }: { baseMs: number; ceilingMs: number },

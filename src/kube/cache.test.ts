@@ -13,8 +13,8 @@ const brief = (changes: Change<KubeObject>[]) =>
   );
 const a = { namespace: "shop", name: "a" };
 
-describe("what a cache reports", () => {
-  it("reports a state once", () => {
+describe("the object cache", () => {
+  it("reports each version of an object once", () => {
     const cache = makeObjectCache();
     expect(brief(cache.put(at("a", "u", "1")))).toEqual(["added a u 1"]);
     expect(brief(cache.put(at("a", "u", "1")))).toEqual([]);
@@ -30,13 +30,13 @@ describe("what a cache reports", () => {
     expect(brief(cache.replace([at("a", "w", "9")], false))).toEqual(["deleted a v 5", "added a w 9"]);
   });
 
-  it("reports the deletion of the object that it knew", () => {
+  it("reports the cached object as deleted when the deleted UID differs", () => {
     const cache = makeObjectCache();
     cache.put(at("a", "u", "1"));
     expect(brief(cache.remove(a, at("a", "v", "7")))).toEqual(["deleted a u 1"]);
   });
 
-  it("compares states in a list: an equal resourceVersion may be another one after a restore", () => {
+  it("compares listed objects by content, because a restore can reuse a resourceVersion", () => {
     const cache = makeObjectCache();
     cache.put(at("a", "u", "4"));
     expect(brief(cache.replace([at("a", "u", "4")], false))).toEqual([]);
@@ -45,7 +45,7 @@ describe("what a cache reports", () => {
     expect(brief(cache.replace([other], false))).toEqual(["modified a u 4"]);
   });
 
-  it("reports changes that lead from what was known to what is known, whatever happens", () => {
+  it("reports changes that reproduce its contents for any sequence of operations", () => {
     const object = fc
       .tuple(fc.constantFrom("a", "b", "c"), fc.constantFrom("u", "v"), fc.integer({ min: 1, max: 5 }))
       .map(([name, uid, version]) => at(name, uid, String(version)));

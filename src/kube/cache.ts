@@ -1,8 +1,8 @@
-/** What a reflector knows, and what changes in it. Pure: no time, no I/O. */
+/** A reflector's object cache, which computes the changes caused by each update. Pure: no time, no I/O. */
 import { isDeepStrictEqual } from "node:util";
 import type { KubeObject, Ref } from "./types.ts";
 
-/** One step from what was known to what is known. A re-created object is a `deleted` followed by an `added`. */
+/** A change to the cache. A recreated object is a `deleted` followed by an `added`. */
 export type Change<T> =
   | { type: "added"; object: T }
   | { type: "modified"; object: T; previous: T }
@@ -13,17 +13,17 @@ export interface ObjectCache<T extends KubeObject> {
   get(ref: Ref): T | undefined;
   values(): IterableIterator<T>;
   size(): number;
-  /** A state that the server reported. Nothing changes if it is the one known. */
+  /** Stores an object. Returns no changes if this version is already cached. */
   put(object: T): Change<T>[];
   remove(ref: Ref, last: T | undefined): Change<T>[];
   /**
-   * Everything there is, as a whole list says. States are compared, not resourceVersions: after a restore of etcd an
-   * equal one need not be the same state. With `again` every object that stays is reported, changed or not.
+   * Replaces the contents with a full list. Objects are compared by content, because an etcd restore can reuse a
+   * resourceVersion. With `again`, unchanged objects are also reported.
    */
   replace(objects: readonly T[], again: boolean): Change<T>[];
 }
 
-/** By namespace, then name: a key made of both would cost as much as another tenth of a small object. */
+/** Nested by namespace, then name. A combined string key would add about 10% to the memory of a small object. */
 type ByNamespace<T> = Map<string, Map<string, T>>;
 
 const insert = <T extends KubeObject>(known: ByNamespace<T>, object: T): void => {
@@ -67,7 +67,7 @@ export const makeObjectCache = <T extends KubeObject>(): ObjectCache<T> => {
       const inside = known.get(namespace);
       inside?.delete(name);
       if (inside?.size === 0) known.delete(namespace);
-      // Deleted and re-created in a gap, then deleted again: what is reported is the one that was known.
+      // If the object was recreated during a watch gap and deleted again, report the cached one.
       const same = last !== undefined && last.metadata.uid === previous.metadata.uid;
       return [{ type: "deleted", object: same ? last : previous }];
     },

@@ -30,14 +30,14 @@ const json = (status: number, body: unknown, headers: Record<string, string> = {
 const status = (code: number, reason: string, headers: Record<string, string> = {}) =>
   json(code, { kind: "Status", code, reason, message: `${reason} happened` }, headers);
 
-it("a cluster without our definitions is told from what is no API server", async () => {
+it("reports missing CRDs for a plain 404 in the Fenceline API group", async () => {
   const { client } = against(json(404, "404 page not found\n"));
   await expect(client.get(fencedResourceKind, ref)).rejects.toThrow(
     /Fenceline CRDs are not installed: install [^\n]*$/,
   );
 });
 
-describe("what became of a write", () => {
+describe("write outcomes", () => {
   it.each([
     ["200", json(200, lease), { outcome: "ok" }],
     ["201", json(201, lease), { outcome: "ok" }],
@@ -45,10 +45,10 @@ describe("what became of a write", () => {
     ["401", status(401, "Unauthorized"), { outcome: "refused", status: 401 }],
     ["403", status(403, "Forbidden"), { outcome: "refused", status: 403 }],
     ["404", status(404, "NotFound"), { outcome: "gone" }],
-    ["404 of a stranger", json(404, "<html>"), { outcome: "refused", status: 404 }],
+    ["404 without a Status", json(404, "<html>"), { outcome: "refused", status: 404 }],
     ["409 Conflict", status(409, "Conflict"), { outcome: "conflict" }],
     ["409 AlreadyExists", status(409, "AlreadyExists"), { outcome: "exists" }],
-    ["409 of a stranger", json(409, "no"), { outcome: "refused", status: 409 }],
+    ["409 without a Status", json(409, "no"), { outcome: "refused", status: 409 }],
     ["410", status(410, "Gone"), { outcome: "gone" }],
     ["413", json(413, ""), { outcome: "refused", status: 413 }],
     ["422", status(422, "Invalid"), { outcome: "refused", status: 422 }],
@@ -61,9 +61,9 @@ describe("what became of a write", () => {
     ["503", status(503, "ServiceUnavailable"), { outcome: "unknown" }],
     ["504", status(504, "Timeout"), { outcome: "unknown" }],
     ["302", json(302, ""), { outcome: "unknown" }],
-    ["200 with half an answer", json(200, '{"metadata":{"na'), { outcome: "unknown" }],
-    ["200 with something else", json(200, { metadata: {} }), { outcome: "unknown" }],
-    ["a lost answer", new TransportError(true, "unreachable", "reset"), { outcome: "unknown" }],
+    ["200 with a truncated body", json(200, '{"metadata":{"na'), { outcome: "unknown" }],
+    ["200 with an invalid object", json(200, { metadata: {} }), { outcome: "unknown" }],
+    ["a lost response", new TransportError(true, "unreachable", "reset"), { outcome: "unknown" }],
     ["no connection", new TransportError(false, "unreachable", "refused"), { outcome: "unavailable" }],
   ])("%s", async (_name, answer, expected) => {
     const { client, requests } = against(answer);
@@ -77,7 +77,7 @@ describe("what became of a write", () => {
     expect(requests).toHaveLength(4);
   });
 
-  it("throws what no later try can correct", async () => {
+  it("throws on a configuration error, which a retry cannot fix", async () => {
     const { client } = against(new TransportError(false, "bad_config", "check the CA"));
     await expect(client.update(leaseKind, lease)).rejects.toMatchObject({ code: "bad_config" });
   });
@@ -90,7 +90,7 @@ describe("what became of a write", () => {
     expect(requests).toEqual([]);
   });
 
-  it("carries uid and resourceVersion in the body, encodes names, and says of what kind it is", async () => {
+  it("sends kind, uid and resourceVersion in the body and URL-encodes names", async () => {
     const { client, requests } = against(json(200, lease));
     await client.update(leaseKind, { ...lease, metadata: { ...metadata, name: "a/../b?c" } });
     expect(requests[0]).toMatchObject({
@@ -106,15 +106,15 @@ describe("what became of a write", () => {
     });
   });
 
-  it("asks for preconditions when it removes", async () => {
+  it("sends preconditions with a delete", async () => {
     const { client, requests } = against(json(200, { kind: "Status", status: "Success" }));
     expect(await client.remove(leaseKind, ref, { uid: "u" })).toMatchObject({ outcome: "ok" });
     expect(JSON.parse(requests[0]?.body ?? "")).toMatchObject({ preconditions: { uid: "u" } });
   });
 });
 
-describe("what a read says", () => {
-  it("finds, or knows that it is absent", async () => {
+describe("read outcomes", () => {
+  it("returns found or absent", async () => {
     expect(await against(json(200, lease)).client.get(leaseKind, ref)).toEqual({
       outcome: "found",
       object: lease,
@@ -143,7 +143,7 @@ describe("what a read says", () => {
       { code: "bad_answer", message: expect.stringContaining("uid") },
     ],
     [new TransportError(false, "bad_config", "check the CA"), { code: "bad_config" }],
-  ])("throws one line with a code", async (answer, expected) => {
+  ])("throws a one-line error with a code", async (answer, expected) => {
     const { client } = against(answer);
     const error = await client.get(leaseKind, ref).then(
       () => expect.unreachable("it was read"),
@@ -153,8 +153,8 @@ describe("what a read says", () => {
     expect(error.message).not.toContain("\n");
   });
 
-  it("throws the caller's own reason when the caller gives up", async () => {
-    const { client } = against(new TransportError(true, "unreachable", "the caller gave up"));
+  it("throws the abort reason when the caller aborts", async () => {
+    const { client } = against(new TransportError(true, "unreachable", "the request was canceled"));
     const reason = new Error("shutting down");
     await expect(client.get(leaseKind, ref, AbortSignal.abort(reason))).rejects.toBe(reason);
     expect(await client.update(leaseKind, lease, AbortSignal.abort(reason))).toMatchObject({

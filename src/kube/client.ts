@@ -35,7 +35,7 @@ const writeTo = (
   resource: [kind.plural, ...sub].join("/"),
 });
 
-/** An object as the server wants it. */
+/** Adds `apiVersion` and `kind` to a draft. */
 const whole = <T extends KubeObject>({ group, version, kind }: Kind<T>, draft: Draft<T>): object => ({
   ...draft,
   apiVersion: group === "" ? version : `${group}/${version}`,
@@ -43,7 +43,7 @@ const whole = <T extends KubeObject>({ group, version, kind }: Kind<T>, draft: D
 });
 
 export const makeKubeClient = (transport: Transport): KubeClient => {
-  /** Sends a read. The caller's own end of patience is the caller's reason, not an error of the server's. */
+  /** Sends a read. If the caller aborts, throws the abort reason instead of a transport error. */
   const send = async (request: HttpRequest, signal?: AbortSignal): Promise<HttpAnswer> => {
     try {
       return await transport.request(request, signal);
@@ -72,7 +72,7 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
       answer = await transport.request(request, signal);
     } catch (error) {
       if (!(error instanceof TransportError)) throw error;
-      // What no later try can change is reported at once, in the line that names file and field.
+      // A retry cannot fix a configuration error, so throw it. Its message names the file and field.
       if (!error.sent && error.code === "bad_config") throw error;
       return { outcome: error.sent ? "unknown" : "unavailable", message: error.message };
     }
@@ -80,13 +80,13 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
       try {
         return { outcome: "ok", object: parsed(request, answer, parse) };
       } catch (error) {
-        // It was carried out, or a stranger answered: either way we do not know what is there now.
+        // Either the write was applied or an intermediary responded. The stored state is unknown.
         return { outcome: "unknown", message: messageOf(error) };
       }
     }
     const { message, reason, retryAfterMs } = answerError(request, answer, transport);
     const { status } = answer;
-    // Without a Status it was somebody between us and the API server: that proves nothing about the object.
+    // A response without a Status came from an intermediary and proves nothing about the object.
     const known = reason !== undefined;
     if (known && (status === 404 || status === 410)) return { outcome: "gone", message };
     if (known && status === 409)
@@ -104,12 +104,12 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
     signal: AbortSignal | undefined,
   ): Promise<WriteResult<T>> => {
     const { name, uid, resourceVersion } = draft.metadata;
-    // Without them a PUT overwrites what it never read, and on a deleted Lease it makes a new one.
+    // Without these preconditions, a PUT overwrites unread changes or recreates a deleted Lease.
     if (!uid || !resourceVersion)
       return {
         outcome: "refused",
         status: 400,
-        message: `update of ${kind.plural} ${name}: not sent: metadata.uid and metadata.resourceVersion of what was read are missing`,
+        message: `update of ${kind.plural} ${name}: not sent: metadata.uid and metadata.resourceVersion are required`,
       };
     return write(writeTo("update", kind, draft.metadata, whole(kind, draft), sub), kind.parse, signal);
   };
@@ -123,7 +123,7 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
         resource: kind.plural,
       };
       const answer = await send(request, signal);
-      // 404 without a Status comes from something that is no API server: that proves nothing about the object.
+      // A 404 without a Status may not come from an API server, so it does not prove that the object is absent.
       if (answer.status === 404 && statusOf(answer.body)?.reason === "NotFound") return { outcome: "absent" };
       return { outcome: "found", object: parsed(request, answer, kind.parse) };
     },

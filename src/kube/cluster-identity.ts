@@ -1,7 +1,7 @@
 import { namespaceKind } from "./kinds.ts";
 import type { KubeClient } from "./types.ts";
 
-/** The identity of this cluster: as old as the cluster itself, and never the same twice. */
+/** Returns the UID of kube-system, which is unique and stable for the lifetime of the cluster. */
 export const clusterIdentity = async (client: Pick<KubeClient, "get">): Promise<string> => {
   const found = await client.get(namespaceKind, { name: "kube-system" });
   if (found.outcome === "absent")

@@ -44,7 +44,7 @@ const config = (more: { cluster?: object; user?: object; context?: object; top?:
     }),
   );
 
-/** The one line that is said, at loading or when credentials are asked for. */
+/** Returns the error from loading the configuration or its credentials. */
 const complaint = async (source: KubeSource): Promise<string> => {
   try {
     await loadKubeConfig(source, clock).credentials.current();
@@ -68,11 +68,11 @@ const plugin = (command: string, args: string[] = []) => ({
 });
 const exec = (command: string, args: string[] = []) => file(config({ user: plugin(command, args) }));
 
-describe("a kubeconfig that cannot work is one line of error", () => {
+describe("an invalid kubeconfig produces a one-line error", () => {
   const path = config();
   it.each<[string, KubeSource, RegExp]>([
     ["missing", file(join(folder, "nowhere")), /kubeconfig .*nowhere: there is no such file/],
-    ["a folder", file(folder), /it is a directory/],
+    ["a directory", file(folder), /it is a directory/],
     ["empty", file(write("")), /the file is empty/],
     ["not YAML", file(write("a: [1\nb: 2")), /not YAML: .*line 2/],
     ["a list", file(write("- a")), /cannot be used/],
@@ -86,17 +86,21 @@ describe("a kubeconfig that cannot work is one line of error", () => {
     ["unknown user", file(config({ context: { user: "x" } })), /users has no "x"/],
     ["no server", file(path, "other"), /clusters\[broken\]\.cluster\.server is missing/],
     [
-      "no address",
+      "invalid server URL",
       file(config({ cluster: { server: "127.0.0.1:6443" } })),
       /clusters\[c\]\.cluster\.server is not an address/,
     ],
-    ["a number", file(config({ user: { token: 7 } })), /users\[u\]\.user\.token cannot be used/],
+    ["numeric token", file(config({ user: { token: 7 } })), /users\[u\]\.user\.token cannot be used/],
     ["as-groups", file(config({ user: { "as-groups": ["a"] } })), /as-groups .*without as/],
-    ["a proxy of ftp", file(config({ cluster: { "proxy-url": "ftp://h:1" } })), /proxy-url is no proxy/],
+    [
+      "FTP proxy",
+      file(config({ cluster: { "proxy-url": "ftp://h:1" } })),
+      /proxy-url is not a valid proxy URL/,
+    ],
     [
       "token and password",
       file(config({ user: { token: "a", username: "b" } })),
-      /user\.token cannot be used: .*beside username/,
+      /user\.token cannot be used: .*conflicts with username/,
     ],
     [
       "CA file missing",
@@ -121,7 +125,7 @@ describe("a kubeconfig that cannot work is one line of error", () => {
       /client-key holds no private key/,
     ],
     [
-      "key of another",
+      "mismatched key",
       file(
         config({ user: { "client-certificate-data": base64(user.cert), "client-key-data": base64(ca.key) } }),
       ),
@@ -139,9 +143,9 @@ describe("a kubeconfig that cannot work is one line of error", () => {
     ],
     ["token file empty", file(config({ user: { tokenFile: write("\n") } })), /it is empty/],
     [
-      "token with a line end inside",
+      "token containing a newline",
       file(config({ user: { tokenFile: write("a\nb") } })),
-      /no header can carry/,
+      /invalid in an HTTP header/,
     ],
     [
       "exec without apiVersion",
@@ -149,7 +153,7 @@ describe("a kubeconfig that cannot work is one line of error", () => {
       /users\[u\]\.user\.exec\.apiVersion cannot be used: give client/,
     ],
     [
-      "exec of a version that is gone",
+      "exec with a removed apiVersion",
       file(config({ user: { exec: { command: "a", apiVersion: "client.authentication.k8s.io/v1alpha1" } } })),
       /exec\.apiVersion cannot be used: give client\.authentication\.k8s\.io\/v1 or /,
     ],
@@ -164,7 +168,7 @@ describe("a kubeconfig that cannot work is one line of error", () => {
     expect(said).toMatch(/^bad_config: /);
   });
 
-  it("not readable", () => {
+  it("unreadable file", () => {
     const denied = Object.assign(new Error("EACCES: permission denied"), { code: "EACCES" });
     expect(() =>
       withFileError("kubeconfig a", () => {
@@ -173,16 +177,16 @@ describe("a kubeconfig that cannot work is one line of error", () => {
     ).toThrow("kubeconfig a: permission denied");
   });
 
-  it("exec that is not there, fails, or prints nonsense is unauthorized", async () => {
+  it("reports a plugin that is missing, fails or prints invalid output as unauthorized", async () => {
     expect(await complaint(exec("no-such-plugin"))).toMatch(
-      /^unauthorized: .*user\.exec gave no credentials: there is no program no-such-plugin: install it/,
+      /^unauthorized: .*user\.exec returned no credentials: executable no-such-plugin not found: install it/,
     );
     expect(await complaint(exec("false"))).toMatch(/^unauthorized: .*false ended with exit code 1/);
     expect(await complaint(exec("echo", ["nonsense"]))).toMatch(/^unauthorized: .*no ExecCredential/);
   });
 });
 
-/** What a plugin prints. */
+/** Builds a credential plugin's output. */
 const printed = (token: string, status: object = {}) =>
   JSON.stringify({
     apiVersion: "client.authentication.k8s.io/v1",
@@ -190,8 +194,8 @@ const printed = (token: string, status: object = {}) =>
     status: { token, ...status },
   });
 
-describe("a kubeconfig that works", () => {
-  it("takes the context that is named, its namespace, and data before files", async () => {
+describe("a valid kubeconfig", () => {
+  it("uses the named context and its namespace, and prefers inline data to files", async () => {
     const path = config({
       cluster: { "certificate-authority-data": base64(ca.cert), "tls-server-name": "kubernetes" },
       user: {
@@ -210,7 +214,7 @@ describe("a kubeconfig that works", () => {
     expect(String(tls.cert)).toBe(user.cert);
   });
 
-  it("reads paths relative to itself", async () => {
+  it("resolves paths relative to the kubeconfig file", async () => {
     const inner = join(folder, "inner");
     mkdirSync(inner);
     writeFileSync(join(inner, "ca.crt"), ca.cert);
@@ -230,7 +234,7 @@ describe("a kubeconfig that works", () => {
     expect(String(tls.ca)).toBe(ca.cert);
   });
 
-  it("reads user and password, a plugin's token, and nothing", async () => {
+  it("supports basic auth, plugin tokens and anonymous access", async () => {
     const basic = await load(config({ user: { username: "a", password: "b:c" } })).credentials.current();
     expect(basic.headers).toEqual({ authorization: `Basic ${base64("a:b:c")}` });
     const { credentials } = load(config({ user: plugin("echo", [printed("from-plugin")]) }));
@@ -252,7 +256,7 @@ describe("a kubeconfig that works", () => {
     );
   });
 
-  it("asks a plugin again when what it gave has expired", async () => {
+  it("reruns a plugin when its credential has expired", async () => {
     const counter = write("");
     const text = printed("t%s", { expirationTimestamp: "2000-01-01T00:00:00Z" });
     const script = `echo x >> ${counter}; printf '${text}' $(wc -l < ${counter})`;
@@ -261,7 +265,7 @@ describe("a kubeconfig that works", () => {
     expect((await credentials.current()).headers).toEqual({ authorization: "Bearer t2" });
   });
 
-  it("takes a rotated token and certificate with the next request", async () => {
+  it("uses a rotated token and CA certificate from the next request", async () => {
     const token = write("one");
     const caFile = write(ca.cert);
     const { credentials } = load(
@@ -277,7 +281,7 @@ describe("a kubeconfig that works", () => {
     expect((await credentials.current()).tlsKey).not.toBe(first.tlsKey);
   });
 
-  it("says that a certificate has expired when the server refuses it", async () => {
+  it("names an expired client certificate as the cause of a 401", async () => {
     const old = makeCertificate({ commonName: "a", validTo: new Date("2025-01-02T00:00:00Z") });
     const access = load(
       config({ user: { "client-certificate-data": base64(old.cert), "client-key-data": base64(old.key) } }),

@@ -29,7 +29,7 @@ export type KubeSource =
       path: string | readonly string[];
       /** Default: the current-context. */
       context?: string | undefined;
-      /** For plugins, and for HTTPS_PROXY and NO_PROXY. Left out: none. */
+      /** Environment for plugins, HTTPS_PROXY and NO_PROXY. Default: empty. */
       env?: Readonly<Record<string, string | undefined>>;
     }
   | {
@@ -37,15 +37,15 @@ export type KubeSource =
       /** KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT of the pod. */
       host: string;
       port: string;
-      /** Folder of token, ca.crt and namespace. Default: where Kubernetes mounts them. */
+      /** Directory with token, ca.crt and namespace. Default: the standard ServiceAccount mount. */
       folder?: string | undefined;
     };
 
 export interface Access {
   server: URL;
-  /** The proxy to reach it through: http, https or socks5. */
+  /** Proxy URL: http, https or socks5. */
   proxy: string | undefined;
-  /** Of the context, or of the pod. */
+  /** Namespace of the context or the pod. */
   namespace: string | undefined;
   /** "kubeconfig F, context C", for messages. */
   source: string;
@@ -57,7 +57,7 @@ const serviceAccountFolder = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 const read = (path: string): string => withFileError(`kubeconfig ${path}`, () => readFileSync(path, "utf8"));
 
-/** The first complaint of a schema, with the path to it. */
+/** Formats the first validation issue with its field path. */
 const complaint = (error: z.ZodError, prefix: string): string => {
   const issue = error.issues[0];
   const path = issue?.path
@@ -184,7 +184,9 @@ const clusterInfo = (cluster: KubeconfigCluster, { caData, caFile }: Cluster): o
 const proxyUrl = (proxy: string | undefined, what: string): string | undefined => {
   if (proxy === undefined || ["http:", "https:", "socks5:"].includes(URL.parse(proxy)?.protocol ?? ""))
     return proxy;
-  throw badConfig(`${what} is no proxy: ${JSON.stringify(proxy)} should look like http://host:3128`);
+  throw badConfig(
+    `${what} is not a valid proxy URL: ${JSON.stringify(proxy)} should look like http://host:3128`,
+  );
 };
 
 const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): Access => {
@@ -287,6 +289,6 @@ const fromCluster = (source: Extract<KubeSource, { from: "cluster" }>, clock: Cl
   };
 };
 
-/** Throws a KubeError `bad_config` whose one line names file and field. */
+/** @throws KubeError `bad_config`, naming the file and field. */
 export const loadKubeConfig = (source: KubeSource, clock: Clock): Access =>
   source.from === "file" ? fromFile(source, clock) : fromCluster(source, clock);

@@ -1,4 +1,4 @@
-/** Logins of databases, out of Secrets. */
+/** Reads database credentials from Secrets. */
 import type { DatabaseLogin } from "../api/database-login.ts";
 import { systemAccount } from "../api/names.ts";
 import { KubeError } from "./errors.ts";
@@ -14,19 +14,19 @@ export interface SecretRef {
   key: string;
 }
 
-/** Certificates to trust for the same server, where the Secret has them. */
+/** Optional Secret key with the database's CA certificates. */
 const caKey = "ca.crt";
 
 const forbidden = (namespace: string, name: string, system: string): string =>
-  `Fenceline may not read Secret ${namespace}/${name}. Give it a Role for it: ` +
+  `Fenceline may not read Secret ${namespace}/${name}. Grant access with: ` +
   `kubectl create role fenceline-database -n ${namespace} --verb=get --resource=secrets --resource-name=${name}; ` +
   `kubectl create rolebinding fenceline-database -n ${namespace} --role=fenceline-database --serviceaccount=${system}:${systemAccount}`;
 
-/** What is wrong with the text that was read there. */
+/** Prefixes an error message with the Secret and key that it refers to. */
 export const inSecret = (namespace: string, { name, key }: SecretRef, message: string): string =>
   `Secret ${namespace}/${name}, key ${key}: ${message}`;
 
-/** Throws a KubeError where the API server does not answer. */
+/** @throws KubeError if the API server is unavailable. */
 export const readCredential = async (
   client: Pick<KubeClient, "get">,
   system: string,
@@ -39,7 +39,7 @@ export const readCredential = async (
   try {
     const found = await client.get(secretKind, { namespace, name }, signal);
     if (found.outcome === "absent")
-      return unready("SecretMissing", `there is no Secret ${namespace}/${name}: make it, with key ${key}`);
+      return unready("SecretMissing", `there is no Secret ${namespace}/${name}: create it with key ${key}`);
     const { data, metadata } = found.object;
     const text = (of: string) =>
       data?.[of] === undefined ? undefined : Buffer.from(data[of], "base64").toString("utf8");

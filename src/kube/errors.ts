@@ -1,29 +1,29 @@
 /**
- * What can go wrong with the API server.
+ * Classes of API server errors.
  *
- * | code | means | who can correct it |
+ * | code | meaning | fix |
  * | --- | --- | --- |
- * | unreachable | no answer, or one that says "not now" (429, 5xx) | time |
- * | unauthorized | the server does not know who we are (401) | credentials |
- * | forbidden | it knows, and we may not (403) | RBAC |
- * | bad_config | kubeconfig, certificates or address cannot work | the file and field that the message names |
- * | bad_answer | whatever answered is not what we asked for | address, versions, CRDs |
+ * | unreachable | no response, or a transient error (429, 5xx) | retry later |
+ * | unauthorized | authentication failed (401) | credentials |
+ * | forbidden | permission denied (403) | RBAC |
+ * | bad_config | invalid kubeconfig, certificates or address | the file and field in the message |
+ * | bad_answer | unexpected response | address, versions, CRDs |
  */
 import { type Problem, problem } from "../api/problem.ts";
 
 export type KubeErrorCode = "unreachable" | "unauthorized" | "forbidden" | "bad_config" | "bad_answer";
 
 export interface KubeErrorDetails {
-  /** HTTP status of the answer, where there was one. */
+  /** HTTP status, if there was a response. */
   status?: number | undefined;
   /** `reason` of the API server's Status. */
   reason?: string | undefined;
-  /** Milliseconds that the server asks us to wait. */
+  /** Retry delay requested by the server. */
   retryAfterMs?: number | undefined;
   cause?: unknown;
 }
 
-/** One line for people: what, where, what to do. */
+/** A failed API server request, with a one-line message for users. */
 export class KubeError extends Error {
   readonly code: KubeErrorCode;
   readonly status: number | undefined;
@@ -39,17 +39,17 @@ export class KubeError extends Error {
     this.retryAfterMs = details.retryAfterMs;
   }
 
-  /** What who asked us is answered: that the API server could not be asked is never a no. */
+  /** The response for our own caller. It is always retryable: an API server failure must not look like a denial. */
   get problem(): Problem {
-    return problem("store_unavailable", `the API server does not answer: ${this.message}`, {
+    return problem("store_unavailable", `the API server is unavailable: ${this.message}`, {
       retryAfterMs: 1000,
     });
   }
 }
 
-/** No whole answer came. */
+/** No complete response was received. */
 export class TransportError extends KubeError {
-  /** False only if the request surely never left: nothing of it can have been applied. */
+  /** False only if the request was definitely not sent, and so cannot have been applied. */
   readonly sent: boolean;
 
   constructor(sent: boolean, code: KubeErrorCode, message: string, cause?: unknown) {

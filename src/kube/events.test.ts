@@ -64,7 +64,7 @@ const world = () => {
 const never = AbortSignal.any([]);
 
 describe("an event", () => {
-  it("is written as the API wants it, off the caller's path", async () => {
+  it("is written asynchronously in the events.k8s.io format", async () => {
     const { clock, writes, say } = world();
     say("LeaseExpired", "token 42 of pod:1/a was not renewed");
     expect(writes).toEqual([]);
@@ -83,7 +83,7 @@ describe("an event", () => {
     expect(writes[0]?.body).not.toHaveProperty("series");
   });
 
-  it("is recorded on the pod as well, each naming the other", async () => {
+  it("is also recorded on the pod, with each object related to the other", async () => {
     const { clock, writes, say } = world();
     say("TokenGranted", "token 42", { pod });
     await clock.advance(0);
@@ -93,7 +93,7 @@ describe("an event", () => {
     ]);
   });
 
-  it("that happens again grows a count, written every 10 s at most", async () => {
+  it("increments its series count when repeated, at most every 10 s", async () => {
     const { clock, writes, say } = world();
     for (let second = 0; second < 30; second++) {
       say("StaleWriteRejected", "an old token was refused");
@@ -111,7 +111,7 @@ describe("an event", () => {
     });
   });
 
-  it("that happened several times before it could be recorded says so at once", async () => {
+  it("is created with a series count if it repeats before the first write", async () => {
     const { clock, writes, say } = world();
     for (let i = 0; i < 3; i++) say("Waiting", "two attempts wait");
     await clock.advance(0);
@@ -119,7 +119,7 @@ describe("an event", () => {
     expect(writes[0]?.body).toMatchObject({ series: { count: 3 } });
   });
 
-  it("that happens again after minutes of silence is a new one", async () => {
+  it("starts a new series after six minutes without a repeat", async () => {
     const { clock, writes, say } = world();
     say("Waiting", "one attempt waits");
     await clock.advance(361_000);
@@ -139,7 +139,7 @@ describe("an event", () => {
     expect(note).toMatch(/^a \[31m b €+…$/);
   });
 
-  it("has a valid name, whatever its object's name is like", async () => {
+  it("has a valid name even if its object's name is very long", async () => {
     const { clock, writes, recorder } = world();
     const long = { ...orders, name: `${"a".repeat(199)}.${"b".repeat(53)}` };
     recorder.record({ regarding: long, reason: "Waiting", note: "x" });
@@ -150,7 +150,7 @@ describe("an event", () => {
 });
 
 describe("many events", () => {
-  it("of one object are recorded one per second, in their order; news replaces what was not yet recorded", async () => {
+  it("for one object are written in order once per second, replacing pending ones with the same reason", async () => {
     const { clock, writes, say } = world();
     say("LeaseExpired", "token 42 expired");
     for (let token = 43; token < 60; token++) say("TokenGranted", `token ${token}`);
@@ -161,14 +161,14 @@ describe("many events", () => {
       "1000 token 59",
       "2000 from a to b",
     ]);
-    // What was overtaken may still become news.
+    // A replaced event can still be recorded later.
     await clock.advance(200_000);
     say("TokenGranted", "token 50");
     await clock.advance(0);
     expect(writes.at(-1)?.body).toMatchObject({ note: "token 50" });
   });
 
-  it("of many objects do not wait for one another", async () => {
+  it("for different objects do not delay each other", async () => {
     const { clock, writes, recorder } = world();
     for (let i = 0; i < 50; i++)
       recorder.record({
@@ -180,7 +180,7 @@ describe("many events", () => {
     expect(writes).toHaveLength(50);
   });
 
-  it("are bounded: what is too much is dropped, counted, and said once", async () => {
+  it("beyond the limit are dropped, counted and logged once", async () => {
     const { clock, writes, lines, recorder, meet } = world();
     meet(() => ({ outcome: "unavailable", message: "no connection" }));
     for (let i = 0; i < 2500; i++)
@@ -198,8 +198,8 @@ describe("many events", () => {
   });
 });
 
-describe("an API server that does not take events", () => {
-  it("is asked again later, under the same name", async () => {
+describe("a failed event write", () => {
+  it("is retried under the same name", async () => {
     const { clock, writes, say, recorder, meet } = world();
     let tries = 0;
     meet(() =>
@@ -212,7 +212,7 @@ describe("an API server that does not take events", () => {
     expect(recorder.dropped()).toBe(0);
   });
 
-  it("is not recorded when it is stale by the time it answers", async () => {
+  it("is dropped if the event is stale when the API server recovers", async () => {
     const { clock, writes, say, recorder, meet } = world();
     meet(() => ({ outcome: "unavailable", message: "no connection" }));
     say("LeaseReleased", "token 42");
@@ -224,7 +224,7 @@ describe("an API server that does not take events", () => {
     expect(recorder.dropped()).toBe(1);
   });
 
-  it("or fails in ways of its own is asked again", async () => {
+  it("is retried after an unexpected exception", async () => {
     const { clock, writes, say, recorder, meet } = world();
     let tries = 0;
     meet(() => {
@@ -237,7 +237,7 @@ describe("an API server that does not take events", () => {
     expect(recorder.dropped()).toBe(0);
   });
 
-  it("and has forgotten an event by now gets a new one for the next repetition", async () => {
+  it("leads to a new event on the next repeat if the old one was deleted", async () => {
     const { clock, writes, say, meet } = world();
     say("StaleWriteRejected", "x");
     await clock.advance(0);
@@ -250,7 +250,7 @@ describe("an API server that does not take events", () => {
     expect(writes.map(({ verb }) => verb)).toEqual(["create", "patch", "create"]);
   });
 
-  it("and refuses is not asked again", async () => {
+  it("is not retried after a 403", async () => {
     const { clock, writes, say, recorder, meet } = world();
     meet(() => ({ outcome: "refused", status: 403, message: "namespace is terminating" }));
     say("LeaseReleased", "token 42");
@@ -260,8 +260,8 @@ describe("an API server that does not take events", () => {
   });
 });
 
-describe("at the end", () => {
-  it("everything is recorded without pause, and nothing is taken afterwards", async () => {
+describe("flush", () => {
+  it("writes pending events without rate limiting and ignores later ones", async () => {
     const { clock, writes, say, recorder } = world();
     say("LeaseExpired", "a");
     say("TokenGranted", "b");
@@ -274,7 +274,7 @@ describe("at the end", () => {
     expect(clock.pending()).toBe(0);
   });
 
-  it("what cannot be recorded in time is counted", async () => {
+  it("counts unwritten events as dropped when aborted", async () => {
     const { clock, say, recorder, writes } = world();
     say("LeaseExpired", "a");
     say("TokenGranted", "b");
@@ -285,7 +285,7 @@ describe("at the end", () => {
   });
 });
 
-describe("whatever happens", () => {
+describe("with random events and write failures", () => {
   const step = fc.record({
     object: fc.integer({ min: 0, max: 2 }),
     reason: fc.constantFrom("TokenGranted" as const, "Waiting" as const, "LeaseExpired" as const),

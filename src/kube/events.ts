@@ -1,9 +1,9 @@
 /**
- * Events for people (`events.k8s.io/v1`): written on the side, never waited for, never a reason to fail.
+ * Records `events.k8s.io/v1` events in the background. Recording never blocks or fails the caller.
  *
- * What happened again (same object, reason and note) becomes one event with a growing count, written every 10 s at
- * most. An object gets one write per second; what is news about the same reason replaces what was not yet written. The
- * note of an event can never change, so one that repeats must not carry a number that moves.
+ * Repeats (same object, reason and note) form one series, written at most every 10 s. Each object gets one write per
+ * second, and a new event replaces an unwritten one with the same reason. A note is immutable, so a repeating event
+ * must not include a changing number.
  */
 import { z } from "zod";
 import { codeOfEvent, withCode } from "../api/checks.ts";
@@ -16,7 +16,7 @@ import { kindOf } from "./kinds.ts";
 import { makeQueue, type QueueOptions } from "./work-queue.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "./types.ts";
 
-/** What an event is about. */
+/** A reference to an event's object. */
 export interface Subject {
   apiVersion: string;
   kind: string;
@@ -27,19 +27,19 @@ export interface Subject {
 
 export interface Happening {
   regarding: Subject;
-  /** The pod that it is about as well: written to both, each naming the other. */
+  /** A related pod. The event is recorded on both objects, each referring to the other. */
   pod?: Subject | undefined;
   reason: EventReason;
-  /** What happened, to whom, with which token. Cut at 1024 bytes. */
+  /** The event message, truncated to 1024 bytes. */
   note: string;
 }
 
 export interface EventRecorder {
-  /** Takes note and returns at once. */
+  /** Queues an event and returns immediately. */
   record(happening: Happening): void;
-  /** Writes what is left, without pause, until `signal` is aborted. Nothing is taken afterwards. */
+  /** Writes pending events without rate limiting until `signal` is aborted. Later events are ignored. */
   flush(signal: AbortSignal): Promise<void>;
-  /** How many were never written: too many at once, refused, or too old by the time the API server answered again. */
+  /** Number of events dropped because of overflow, rejection or age. */
   dropped(): number;
 }
 
@@ -60,20 +60,20 @@ const eventSchema = z.object({ metadata: objectMetaSchema });
 
 const eventKind: Kind<EventObject> = kindOf("events.k8s.io/v1", "Event", "events", eventSchema);
 
-/** One write per object in this time. */
+/** Minimum interval between writes for one object. */
 const objectPauseMs = 1000;
-/** One write per series in this time. */
+/** Minimum interval between writes for one series. */
 const seriesPauseMs = 10_000;
-/** A repetition after this long is news again. */
+/** A repeat after this idle time starts a new series. */
 const seriesEndMs = 360_000;
-/** What could not be written in this time is dropped. */
+/** Events that are still unwritten after this time are dropped. */
 const staleMs = 120_000;
-/** Drops are said this often at most. */
+/** Minimum interval between warnings about dropped events. */
 const warnPauseMs = 60_000;
 const maxItems = 2000;
 const maxNoteBytes = 1024;
 
-/** One distinct event: what is written of it, and what is not yet. */
+/** A distinct event and its write progress. */
 interface Item {
   key: string;
   name: string;
@@ -85,7 +85,7 @@ interface Item {
   first: WallTime;
   last: WallTime;
   count: number;
-  /** How many of them the API server knows of. */
+  /** Occurrences already sent to the API server. */
   written: number;
   seenAt: MonoTime;
   notBefore: MonoTime;
@@ -100,7 +100,7 @@ interface Untold {
 const keyOf = (subject: Subject | undefined): string =>
   subject ? `${subject.kind}/${subject.namespace ?? ""}/${subject.name}/${subject.uid ?? ""}` : "";
 
-/** Whole characters, and nothing that a terminal would obey. */
+/** Replaces control characters and truncates at a character boundary. */
 const cleanNote = (note: string): string => {
   const plain = note.replaceAll(/\p{Cc}+/gu, " ");
   if (Buffer.byteLength(plain) <= maxNoteBytes) return plain;
@@ -116,15 +116,15 @@ const cleanNote = (note: string): string => {
 
 export interface EventRecorderOptions extends RuntimeDeps, Pick<QueueOptions, "metrics"> {
   client: Pick<KubeClient, "create" | "patch">;
-  /** Who reports, as `kubectl describe` shows it. */
+  /** The reporting controller, shown by `kubectl describe`. */
   controller: string;
-  /** The pod that reports. */
+  /** Name of the reporting pod. */
   instance: string;
 }
 
 export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder => {
   const { client, controller, instance, clock, random, log } = options;
-  /** The latest last. */
+  /** Ordered from least to most recently seen. */
   const known = new Map<string, Item>();
   const objects = new Map<string, Untold>();
   let lost = 0;
@@ -148,7 +148,7 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
     );
   };
 
-  /** Makes room for one more; false if all that is kept is still to be written. */
+  /** Evicts a fully written event if the map is full. Returns false if all events are pending. */
   const makeRoom = (): boolean => {
     if (known.size < maxItems) return true;
     for (const [key, item] of known)
@@ -226,11 +226,11 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
     return client.create(eventKind, draft, signal);
   };
 
-  /** Writes one event; throws where trying again makes sense. */
+  /** Writes one event. Throws if the failure is retryable. */
   const write = async (item: Item, signal: AbortSignal): Promise<void> => {
     const written = item.written;
     const sending = send(item, signal);
-    // What is on its way is not overtaken any more.
+    // Mark the event as written so that a newer one cannot replace it in flight.
     item.written = item.count;
     const result = await sending.catch((error: unknown) => {
       item.written = written;
@@ -238,7 +238,7 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
     });
     switch (result.outcome) {
       case "ok":
-      case "exists": // An earlier try was applied without an answer.
+      case "exists": // `exists` means that an earlier write was applied but its response was lost.
         item.notBefore = after(clock.mono(), seriesPauseMs);
         return;
       case "unknown":
@@ -250,13 +250,13 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
       case "refused":
         item.written = written;
         drop(item, result.message);
-        // The next one is not a repetition of what is not there.
+        // The next occurrence must create a new event instead of patching this one.
         known.delete(item.key);
         return;
     }
   };
 
-  /** Writes the next event of one object, and says when to come back. */
+  /** Writes an object's next due event and returns the requeue delay. */
   const writeNext = async (objectKey: string, signal: AbortSignal): Promise<{ requeueAfterMs?: number }> => {
     const object = objects.get(objectKey);
     if (!object) return {};
@@ -302,7 +302,7 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
           signal.throwIfAborted();
           await write(item, signal);
         } catch {
-          drop(item, "not written before the end");
+          drop(item, "not written before shutdown");
         }
       }
     objects.clear();

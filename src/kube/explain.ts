@@ -2,7 +2,7 @@ import type { Access } from "./config.ts";
 import type { KubeErrorCode } from "./errors.ts";
 import { messageOf } from "../core/message.ts";
 
-/** Codes of OpenSSL and Node for a certificate whose signer we do not know. */
+/** OpenSSL and Node error codes for a certificate from an untrusted issuer. */
 const untrusted = [
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
   "UNABLE_TO_GET_ISSUER_CERT",
@@ -21,10 +21,10 @@ const codeOf = (error: unknown): string => {
   return codeOf(error.cause);
 };
 
-/** Codes for a server that answers a handshake with something else. */
+/** Error codes for a non-TLS response to a handshake. */
 const noTls = ["ERR_SSL_WRONG_VERSION_NUMBER", "ERR_SSL_PACKET_LENGTH_TOO_LONG", "EPROTO"];
 
-/** Why there is no answer: a code, and one line that names what to look at. */
+/** Maps a connection error to a code and a message that names the setting to check. */
 export const explain = (
   error: unknown,
   { server, names }: Access,
@@ -38,7 +38,7 @@ export const explain = (
   if (untrusted.includes(code))
     return because(
       "bad_config",
-      ` shows a certificate that is not signed by the trusted CA (${said}): check ${names.ca}`,
+      ` presented a certificate that is not signed by the trusted CA (${said}): check ${names.ca}`,
     );
   if (noTls.includes(code))
     return because(
@@ -46,31 +46,34 @@ export const explain = (
       ` does not speak TLS, perhaps plain HTTP: check scheme and port in ${names.server}`,
     );
   if (code.startsWith("ERR_SSL_") && code.includes("ALERT"))
-    return because("unauthorized", ` refuses the TLS handshake (${said}): check ${names.certificate}`);
+    return because("unauthorized", ` rejected the TLS handshake (${said}): check ${names.certificate}`);
   if (error instanceof Error && error.name === "HTTPParserError")
     return because(
       "bad_answer",
-      ` does not speak HTTP as it should (${said}): check the port in ${names.server}`,
+      ` returned an invalid HTTP response (${said}): check the port in ${names.server}`,
     );
   switch (code) {
     case "CERT_HAS_EXPIRED":
     case "CERT_NOT_YET_VALID":
       return because(
         "bad_config",
-        ` shows a certificate out of its time (${said}): renew the server's certificate, or set the clock; ${names.server}`,
+        ` presented a certificate that has expired or is not yet valid (${said}): renew the server's certificate, or set the clock; ${names.server}`,
       );
     case "ERR_TLS_CERT_ALTNAME_INVALID":
       return because(
         "bad_config",
-        ` shows a certificate for another name (${said}): check ${names.server}, or set ${names.serverName}`,
+        ` presented a certificate for another name (${said}): check ${names.server}, or set ${names.serverName}`,
       );
     case "ECONNREFUSED":
-      return because("unreachable", `: nothing listens there: is it up, and is ${names.server} right?`);
+      return because(
+        "unreachable",
+        `: connection refused (ECONNREFUSED): check that it is running, and check ${names.server}`,
+      );
     case "ENOTFOUND":
     case "EAI_AGAIN":
       return because("unreachable", `: the name ${server.hostname} does not resolve: check ${names.server}`);
     case "UND_ERR_CONNECT_TIMEOUT":
-      return because("unreachable", `: no connection in time: check the network and ${names.server}`);
+      return because("unreachable", `: connection timed out: check the network and ${names.server}`);
     default:
       return because("unreachable", `: ${said}`);
   }

@@ -1,4 +1,4 @@
-/** Requests and answers as the API server has them, for all who send some. */
+/** Shared helpers for building API server requests and parsing error responses. */
 import { type StatusObject, statusSchema } from "../api/k8s.ts";
 import { group } from "../api/names.ts";
 import { KubeError, type KubeErrorCode } from "./errors.ts";
@@ -6,7 +6,7 @@ import { parseJson } from "./json.ts";
 import type { HttpRequest, Kind, KubeObject, Transport } from "./types.ts";
 import { messageOf } from "../core/message.ts";
 
-/** The path of a kind's collection, or of one object or subresource in it. Everything that comes from outside is encoded. */
+/** Builds the path of a collection, object or subresource. Caller-supplied segments are URL-encoded. */
 export const pathOf = (
   kind: Kind<KubeObject>,
   namespace: string | undefined,
@@ -17,7 +17,7 @@ export const pathOf = (
   return [root, ...[...scope, kind.plural, ...rest].map(encodeURIComponent)].join("/");
 };
 
-/** Query of a list or a watch; what is undefined is left out. */
+/** Builds a query string, omitting undefined values. */
 export const queryOf = (options: Record<string, string | number | boolean | undefined>): string => {
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(options))
@@ -40,10 +40,10 @@ const codeOf = (status: number): KubeErrorCode => {
   return status === 429 || status >= 500 ? "unreachable" : "bad_answer";
 };
 
-/** At most what a header or a Status may ask for; beyond it somebody is wrong. */
+/** Cap on the retry delay from a header or Status. Longer values are implausible. */
 const retryAfterMaxSeconds = 60;
 
-/** Milliseconds; a date in the header (RFC 9110 allows it, the API server never sends it) counts as nothing said. */
+/** Returns milliseconds. Ignores the date form, which RFC 9110 allows but the API server never sends. */
 const retryAfter = (
   answer: { headers: Record<string, string> },
   status?: StatusObject,
@@ -53,7 +53,7 @@ const retryAfter = (
 };
 
 const excerpt = (body: string): string =>
-  body.trim() === "" ? "an empty answer" : JSON.stringify(body.slice(0, 120));
+  body.trim() === "" ? "an empty response" : JSON.stringify(body.slice(0, 120));
 
 const describeFailure = (
   path: string,
@@ -68,7 +68,7 @@ const describeFailure = (
     : `${excerpt(answer.body)}; is it a Kubernetes API server?`;
 };
 
-/** Reads an answer that is not the wanted one. */
+/** Converts an error response to a KubeError. */
 export const answerError = (
   request: Pick<HttpRequest, "method" | "path">,
   answer: { status: number; headers: Record<string, string>; body: string },
@@ -93,7 +93,7 @@ export const badAnswer = (request: HttpRequest, error: unknown): KubeError => {
   const said = messageOf(error);
   return new KubeError(
     "bad_answer",
-    `${request.method} ${request.path.split("?")[0]}: the answer cannot be read: ${said}`,
+    `${request.method} ${request.path.split("?")[0]}: cannot parse the response: ${said}`,
     { cause: error },
   );
 };

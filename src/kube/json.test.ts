@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import { leaseSchema } from "../api/lease.ts";
 import { formatJson, parseJson } from "./json.ts";
 
-describe("JSON between us and the API server", () => {
+describe("lossless JSON", () => {
   it.each(["9007199254740993", "-9007199254740993", "9223372036854775807", "18446744073709551615"])(
-    "int64 %s survives both ways",
+    "round-trips the integer %s",
     (digits) => {
       const text = `{"spec":{"big":${digits},"list":[${digits}, ${digits}],"small":7}}`;
       const value = parseJson(text);
@@ -16,7 +16,7 @@ describe("JSON between us and the API server", () => {
     },
   );
 
-  it("leaves texts, safe integers and fractions as they are", () => {
+  it("leaves strings, safe integers and fractions unchanged", () => {
     const text = '{"a":":9007199254740993","b":9007199254740991,"c":0.1234567890123456,"d":1e300}';
     expect(parseJson(text)).toEqual({
       a: ":9007199254740993",
@@ -26,14 +26,14 @@ describe("JSON between us and the API server", () => {
     });
   });
 
-  it("is refused aloud where a schema expects a number", () => {
+  it("fails validation for an unsafe integer where a schema expects a number", () => {
     const lease = parseJson(
       '{"metadata":{"name":"a","uid":"u","resourceVersion":"1"},"spec":{"leaseTransitions":9007199254740993}}',
     );
     expect(() => leaseSchema.parse(lease)).toThrow(/leaseTransitions/);
   });
 
-  it("reads what JSON.parse reads, wherever that rounds nothing", () => {
+  it("matches JSON.parse for input without unsafe integers", () => {
     const exact = fc
       .jsonValue({ noUnicodeString: false })
       .map((value) =>
@@ -49,7 +49,7 @@ describe("JSON between us and the API server", () => {
     );
   });
 
-  it("throws a SyntaxError on half a line", () => {
+  it("throws a SyntaxError on truncated input", () => {
     expect(() => parseJson('{"type":"ADDED","obj')).toThrow(SyntaxError);
   });
 });

@@ -1,9 +1,9 @@
 /**
- * JSON that does not round. An integer beyond 2^53 is read as a `bigint` and written back as the same digits, so that
- * a schema which expects a number refuses it aloud instead of taking a neighbour of it.
+ * Lossless JSON. An integer beyond 2^53 is parsed as a `bigint` and serialized with the same digits, so a schema that
+ * expects a number rejects it instead of accepting a rounded value.
  */
 
-/** The cheap question first: reading with a reviver costs several times as much, and such numbers are rare. */
+/** A cheap precheck: parsing with a reviver is several times slower, and large integers are rare. */
 const perhapsBig = /[:[,\s]-?\d{16,}/;
 
 type Reviver = (this: unknown, key: string, value: unknown, context: { source?: string }) => unknown;
@@ -13,7 +13,7 @@ const keepDigits: Reviver = (_key, value, context) =>
     ? BigInt(context.source ?? "")
     : value;
 
-/** Throws a SyntaxError. */
+/** @throws SyntaxError if the text is not valid JSON. */
 export const parseJson = (text: string): unknown =>
   perhapsBig.test(text)
     ? (JSON.parse as (text: string, reviver: Reviver) => unknown)(text, keepDigits)

@@ -27,7 +27,7 @@ import { signingRequestSchema } from "../api/user-token.ts";
 import { subsetOf } from "./model.ts";
 import type { Kind, KubeObject } from "./types.ts";
 
-/** One that is read by `schema`. */
+/** Defines a kind whose objects are parsed with `schema`. */
 export const kindOf = <T extends KubeObject>(
   apiVersion: string,
   kind: string,
@@ -45,9 +45,9 @@ export const leaseKind = kindOf(
   "leases",
   subsetOf<V1Lease>()(leaseSchema),
 );
-/** Read only: almost all of a pod is left out. */
+/** Read-only: the schema drops most pod fields. */
 export const podKind = kindOf("v1", "Pod", "pods", subsetOf<V1Pod>()(podSchema));
-/** The same pods, of which more is read. */
+/** Pods with the additional status fields that task attempts need. */
 export const attemptPodKind = kindOf("v1", "Pod", "pods", subsetOf<V1Pod>()(attemptPodSchema));
 export const jobKind = kindOf("batch/v1", "Job", "jobs", subsetOf<V1Job>()(jobSchema));
 /** Read only. */
@@ -59,7 +59,7 @@ export const namespaceKind = kindOf(
   false,
 );
 export const secretKind = kindOf("v1", "Secret", "secrets", subsetOf<V1Secret>()(secretSchema));
-/** Changed by patch alone: not all of it is read. */
+/** Change only by patch: the schema drops some fields. */
 export const configMapKind = kindOf(
   "v1",
   "ConfigMap",
@@ -81,7 +81,7 @@ export const signingRequestKind = kindOf(
   false,
 );
 
-/** One of our own, as its definition names it. */
+/** Defines a Fenceline kind from its CRD. */
 const ownKind = <T extends KubeObject>({ kind, plural, scope }: Definition, parse: (value: unknown) => T) =>
   kindOf(apiVersion, kind, plural, { parse }, scope === "Namespaced");
 

@@ -14,7 +14,7 @@ const world = (durationSeconds = 15) => {
   const log = makeLogger({ level: "info", sink: { write: (line) => lines.push(line) } });
   let seed = 0;
 
-  /** A candidate that works until it is told to stop, plus `lingerMs`. */
+  /** A candidate whose leader callback returns `lingerMs` after it is aborted. */
   const candidate = (identity: string, more: { fate?: (verb: string) => Fate; lingerMs?: number } = {}) => {
     const stop = new AbortController();
     const state = { leading: false, terms: 0, over: false };
@@ -46,7 +46,7 @@ const world = (durationSeconds = 15) => {
 };
 
 describe("a leader", () => {
-  it("makes the Lease, so that kubectl shows who leads, and renews it without changing hands", async () => {
+  it("creates the Lease with its identity and renews it without a transition", async () => {
     const { clock, server, candidate } = world();
     const { election } = candidate("pod-a_1");
     await clock.advance(1000);
@@ -64,7 +64,7 @@ describe("a leader", () => {
     expect(server.requests.filter((verb) => verb === "update").length).toBeLessThanOrEqual(13);
   });
 
-  it("gives the Lease back when told to stop, after its work has ended, and another leads soon", async () => {
+  it("releases the Lease on shutdown after its work ends, and a standby takes over", async () => {
     const { clock, server, candidate } = world();
     const first = candidate("a", { lingerMs: 20_000 });
     await clock.advance(1000);
@@ -95,10 +95,10 @@ describe("a leader", () => {
     expect(second.state.leading).toBe(false);
     await clock.advance(8000);
     expect(second.state.leading).toBe(true);
-    expect(lines.filter((line) => line.includes("hindered"))).toHaveLength(1);
+    expect(lines.filter((line) => line.includes("election request failed"))).toHaveLength(1);
   });
 
-  it("stops at its deadline although a renewal hangs, and a late answer revives nothing", async () => {
+  it("stops at its deadline while a renewal hangs", async () => {
     const { clock, candidate } = world();
     let fate: Fate = "fine";
     const first = candidate("a", { fate: () => fate });
@@ -109,12 +109,12 @@ describe("a leader", () => {
     expect(first.state.leading).toBe(false);
   });
 
-  it("counts its term from before the request, however late the answer", async () => {
+  it("measures its deadline from when the request was sent, even if the response is late", async () => {
     const { clock, candidate } = world();
     let fate: Fate = "fine";
     const first = candidate("a", { fate: () => fate });
     await clock.advance(4900);
-    // Sent at 5 s, answered at 9 s: good until 18.5 s.
+    // Sent at 5 s, with the response at 9 s: valid until 18.5 s.
     fate = { lateMs: 4000, way: "back" };
     await clock.advance(200);
     fate = "down";
@@ -124,7 +124,7 @@ describe("a leader", () => {
     expect(first.election.isLeader()).toBe(false);
   });
 
-  it("that lost does not lead again before its work has ended, whatever a late answer says", async () => {
+  it("does not regain leadership from a late response before its previous work ends", async () => {
     const { clock, candidate } = world();
     let fate: Fate = "fine";
     const first = candidate("a", { fate: () => fate, lingerMs: 20_000 });
@@ -145,7 +145,7 @@ describe("a leader", () => {
     expect(first.state).toMatchObject({ leading: true, terms: 2 });
   });
 
-  it("does not begin where the answer came after its own term", async () => {
+  it("does not start leading if the response arrives after the deadline", async () => {
     const { clock, candidate } = world();
     let slept = false;
     const first = candidate("a", {
@@ -161,7 +161,7 @@ describe("a leader", () => {
     expect(first.state).toMatchObject({ leading: true, terms: 1 });
   });
 
-  it("knows at once that it slept through its term", async () => {
+  it("detects immediately that its lease expired during a suspension", async () => {
     const { clock, candidate } = world();
     const first = candidate("a");
     await clock.advance(1000);
@@ -175,16 +175,16 @@ describe("a leader", () => {
 
   it.each([
     [
-      "another took it",
+      "another candidate takes the Lease",
       (server: ReturnType<typeof makeLeaseServer>) =>
         server.edit((lease) => ({ ...lease, spec: { ...lease.spec, holderIdentity: "thief" } })),
     ],
     [
-      "somebody cleared it",
+      "the holder is cleared",
       (server: ReturnType<typeof makeLeaseServer>) =>
         server.edit((lease) => ({ ...lease, spec: { ...lease.spec, holderIdentity: "" } })),
     ],
-    ["somebody deleted it", (server: ReturnType<typeof makeLeaseServer>) => server.remove()],
+    ["the Lease is deleted", (server: ReturnType<typeof makeLeaseServer>) => server.remove()],
   ])("stops when %s", async (_name, meddle) => {
     const { clock, server, candidate } = world();
     const first = candidate("a");
@@ -198,7 +198,7 @@ describe("a leader", () => {
     expect(lost).toBe(true);
   });
 
-  it("goes on when somebody else's tool only annotated the Lease", async () => {
+  it("keeps leading when another tool annotates the Lease", async () => {
     const { clock, server, candidate } = world();
     const first = candidate("a");
     await clock.advance(1000);
@@ -211,7 +211,7 @@ describe("a leader", () => {
     expect(server.lease()?.metadata.annotations).toEqual({ note: "hello" });
   });
 
-  it("whose renewal was applied without an answer goes on", async () => {
+  it("keeps leading when the response to an applied renewal is lost", async () => {
     const { clock, candidate } = world();
     let once: Fate = "fine";
     const first = candidate("a", {
@@ -227,7 +227,7 @@ describe("a leader", () => {
     expect(first.state).toMatchObject({ leading: true, terms: 1 });
   });
 
-  it("gives back when its work ends by itself or fails, and competes again", async () => {
+  it("releases the Lease and competes again when its work fails", async () => {
     const { clock, server, lines } = world();
     const stop = new AbortController();
     let terms = 0;
@@ -258,7 +258,7 @@ describe("a leader", () => {
 });
 
 describe("a standby", () => {
-  it("writes nothing when told to stop", async () => {
+  it("writes nothing on shutdown", async () => {
     const { clock, server, candidate } = world();
     candidate("a");
     await clock.advance(1000);
@@ -271,7 +271,7 @@ describe("a standby", () => {
     expect(server.lease()?.metadata.resourceVersion).toBe(before);
   });
 
-  it("writes nothing when told to stop while it reads", async () => {
+  it("writes nothing when shut down during a read", async () => {
     const { clock, server, candidate } = world();
     const only = candidate("a", { fate: () => ({ lateMs: 1000, way: "back" }) });
     await clock.advance(500);
@@ -281,7 +281,7 @@ describe("a standby", () => {
     expect(server.requests).toEqual(["get"]);
   });
 
-  it("whose claim was applied without an answer gives it back when told to stop", async () => {
+  it("releases on shutdown a claim whose response was lost", async () => {
     const { clock, server, candidate } = world();
     const only = candidate("a", { fate: (verb) => (verb === "create" ? "lost" : "fine") });
     await clock.advance(0);
@@ -292,7 +292,7 @@ describe("a standby", () => {
     expect(server.lease()?.spec.holderIdentity).toBe("");
   });
 
-  it("takes over from a leader that died, not before its term has passed unchanged", async () => {
+  it("takes over from a dead leader only after the Lease is unchanged for its full duration", async () => {
     const { clock, server, candidate } = world();
     server.client(() => "fine");
     const dead = candidate("dead", { fate: (verb) => (verb === "update" ? "down" : "fine") });
@@ -306,7 +306,7 @@ describe("a standby", () => {
     expect(second.state.leading).toBe(true);
   });
 
-  it("waits for the term of a leader whose Lease was deleted under it", async () => {
+  it("waits for the lease duration when the leader's Lease is deleted", async () => {
     const { clock, server, candidate } = world();
     candidate("a", { fate: (verb) => (server.requests.length > 3 && verb !== "get" ? "hangs" : "fine") });
     await clock.advance(500);
@@ -320,7 +320,7 @@ describe("a standby", () => {
   });
 });
 
-describe("whatever becomes of requests", () => {
+describe("with random request failures and delays", () => {
   const fate = fc.oneof(
     { weight: 6, arbitrary: fc.constant<Fate>("fine") },
     { weight: 1, arbitrary: fc.constantFrom<Fate>("lost", "refused", "down", "hangs") },
@@ -337,7 +337,7 @@ describe("whatever becomes of requests", () => {
     stop: fc.option(fc.integer({ min: 0, max: 2 }), { freq: 12, nil: undefined }),
   });
 
-  it("no two lead at a time, all end when told to, and one leads when all is well", async () => {
+  it("at most one candidate leads, all stop on shutdown, and one leads after recovery", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(step, { minLength: 5, maxLength: 40 }),

@@ -1,16 +1,16 @@
 /**
- * Leader election on a Lease, for what should be done once in a cluster: reconcilers.
+ * Lease-based leader election, so that only one replica runs the reconcilers.
  *
- * | state | what happens | next |
+ * | state | event | next |
  * | --- | --- | --- |
- * | standby | the Lease may be had, and the write succeeded in time | leading |
- * | standby | stop | ended; nothing is written |
+ * | standby | the Lease is available and the claim succeeds in time | leading |
+ * | standby | shutdown | ended; nothing is written |
  * | leading | renewed | leading, until the new deadline |
- * | leading | deadline, Lease names another or nobody, or is gone | lost: work aborted, then standby |
- * | leading | stop, or the work ended | work aborted, still renewed until it ended, released |
+ * | leading | deadline passed, holder changed or cleared, or Lease deleted | work aborted, then standby |
+ * | leading | shutdown, or the work ended | work aborted; the Lease is renewed until it ends, then released |
  *
- * The deadline counts from before the request that proved it was sent, less a margin, so that it comes before anybody
- * could take the Lease. Decisions are those of src/core/election.ts.
+ * The deadline is measured from before the last successful request was sent, minus a margin, so it passes before
+ * another candidate can take the Lease. The decision logic is in src/core/election.ts.
  */
 import type { LeaseObject } from "../api/lease.ts";
 import { type Ballot, nextStep, type Sighting, sight } from "../core/election.ts";
@@ -24,26 +24,26 @@ import type { KubeClient, WriteResult } from "./types.ts";
 import { errorOf } from "../core/message.ts";
 
 export interface Election {
-  /** Competes, leads and competes again until `signal` is aborted; resolves when all of it has ended. */
+  /** Runs the election until `signal` is aborted. Resolves after the work has ended and the release was attempted. */
   run(signal: AbortSignal): Promise<void>;
-  /** Asks the clock too: a process that was suspended knows it at once. */
+  /** Also checks the clock, so the result is correct immediately after a process suspension. */
   isLeader(): boolean;
 }
 
 export interface ElectionOptions extends RuntimeDeps {
   client: Pick<KubeClient, "get" | "create" | "update">;
-  /** The Lease. It is made where it is missing. */
+  /** The election Lease, created if missing. */
   ref: { namespace: string; name: string };
-  /** Who we are: the pod's name and something that no other start of it shares. */
+  /** The pod name plus a suffix that is unique to this process. */
   identity: string;
-  /** The work of a leader. Ends soon after its signal is aborted; leadership is given back when it ends by itself. */
+  /** The leader's work. It must end promptly when aborted. Leadership is released if it ends on its own. */
   lead(signal: AbortSignal): Promise<void>;
   durationSeconds?: number | undefined;
 }
 
-/** How long a request may take whose answer nobody waits for after the process began to end. */
+/** Timeout of the release request, which delays shutdown. */
 const releaseMs = 2000;
-/** The deadline is looked at this often: timers stand still while a machine is suspended. */
+/** Interval between deadline checks. One timer would not suffice: timers stop while a machine is suspended. */
 const glanceMs = 1000;
 
 const ballotOf = ({ metadata, spec }: LeaseObject): Ballot => ({
@@ -62,11 +62,11 @@ export const makeElection = (options: ElectionOptions): Election => {
   const fields = { lease: `${ref.namespace}/${ref.name}`, holder: identity };
 
   let sighting: Sighting | undefined;
-  /** Until when leadership is certain; undefined while there is none. */
+  /** The leadership deadline; undefined while not leading. */
   let until: MonoTime | undefined;
   /** Our Lease as last written or read. */
   let ours: LeaseObject | undefined;
-  /** The Lease may name us, also where we do not lead: a write without an answer, a leadership that ran out. */
+  /** The Lease may name this candidate even though it is not leading, after a lost response or a missed deadline. */
   let claimed = false;
   let complaint: string | undefined;
 
@@ -74,10 +74,10 @@ export const makeElection = (options: ElectionOptions): Election => {
   const jittered = (ms: number): number => ms * (0.5 + random.float() / 2);
   const pause = (ms: number, signal: AbortSignal): Promise<void> => clock.sleep(ms, signal).catch(() => {});
 
-  /** Said once, however often it repeats: an outage is one line, not one per try. */
+  /** Suppresses repeats of the same error, so an outage logs one line. */
   const complain = (text: string | undefined): void => {
     if (text !== undefined && text !== complaint)
-      log.warn({ ...fields, error: text }, "leader election hindered");
+      log.warn({ ...fields, error: text }, "leader election request failed");
     complaint = text;
   };
 
@@ -90,10 +90,10 @@ export const makeElection = (options: ElectionOptions): Election => {
     }
   };
 
-  /** A request bounded in time. By a timer of its own: the process may be ending, and it still has to be answered. */
+  /** Runs a request with a timeout. It ignores the shutdown signal, because the response is still needed then. */
   const bounded = async <T>(ms: number, ask: (signal: AbortSignal) => Promise<T>): Promise<T> => {
     const bound = new AbortController();
-    const cancel = clock.timer(ms, () => bound.abort(new Error(`no answer within ${ms} ms`)));
+    const cancel = clock.timer(ms, () => bound.abort(new Error(`no response within ${ms} ms`)));
     try {
       return await ask(bound.signal);
     } finally {
@@ -121,7 +121,7 @@ export const makeElection = (options: ElectionOptions): Election => {
     };
   };
 
-  /** Writes the Lease in our name. The new deadline, or undefined where that is not known to have succeeded. */
+  /** Writes this candidate as the holder. Returns the new deadline, or undefined if the write is not confirmed. */
   const claim = async (old: LeaseObject | undefined): Promise<MonoTime | undefined> => {
     const spec = specAfter(old, identity);
     const sentAt = clock.mono();
@@ -140,7 +140,7 @@ export const makeElection = (options: ElectionOptions): Election => {
     return safeUntil(sentAt, durationSeconds * 1000);
   };
 
-  /** One look at the Lease, and one write where it can be had. */
+  /** Reads the Lease once and claims it if it is available. */
   const compete = async (signal: AbortSignal): Promise<MonoTime | undefined> => {
     const lease = await read();
     if (signal.aborted) return undefined;
@@ -148,7 +148,7 @@ export const makeElection = (options: ElectionOptions): Election => {
     return move === "wait" ? undefined : claim(lease);
   };
 
-  /** The new deadline, `lost`, or undefined where neither is known. */
+  /** Returns the new deadline, `lost`, or undefined if the result is inconclusive. */
   const renew = async (): Promise<MonoTime | "lost" | undefined> => {
     const deadline = await claim(ours);
     if (deadline !== undefined) return deadline;
@@ -158,11 +158,11 @@ export const makeElection = (options: ElectionOptions): Election => {
     return undefined;
   };
 
-  /** Leads from a won Lease on; resolves when the work has ended. */
+  /** Runs the leader's work and renews the Lease. Resolves when the work has ended. */
   const lead = async (first: MonoTime, signal: AbortSignal): Promise<void> => {
     until = first;
     log.info(fields, "leading");
-    // AbortSignal.any would keep all that listens to it for as long as nothing is aborted.
+    // AbortSignal.any would retain its listeners until a signal is aborted.
     const work = new AbortController();
     const ended = new AbortController();
     const stop = () => work.abort(signal.reason);
@@ -172,8 +172,7 @@ export const makeElection = (options: ElectionOptions): Election => {
       try {
         await options.lead(work.signal);
       } catch (error) {
-        if (!work.signal.aborted)
-          log.error({ ...fields, error: errorOf(error) }, "work of the leader failed");
+        if (!work.signal.aborted) log.error({ ...fields, error: errorOf(error) }, "leader callback failed");
       }
       ended.abort();
     })();
@@ -188,14 +187,14 @@ export const makeElection = (options: ElectionOptions): Election => {
     const renewOnce = async (): Promise<void> => {
       const renewed = await attempt(renew);
       renewing = undefined;
-      // Once lost it stays lost, whatever answer comes later.
+      // A late response must not restore lost leadership.
       if (!certain()) return;
       if (renewed === "lost") return lose();
       if (renewed !== undefined) until = renewed;
       next = clock.mono() + (renewed === undefined ? jittered(retryMs) : renewMs);
     };
 
-    // The deadline is judged apart from the renewal, which may hang.
+    // Check the deadline independently of the renewal, which may hang.
     while (!ended.signal.aborted) {
       const now = clock.mono();
       if (until !== undefined && now >= until) lose();
@@ -209,7 +208,7 @@ export const makeElection = (options: ElectionOptions): Election => {
     signal.removeEventListener("abort", stop);
   };
 
-  /** Clears the holder where that is us, so that the next one need not wait. */
+  /** Clears the holder if it is this candidate, so the next leader need not wait for expiry. */
   const release = async (): Promise<void> => {
     if (!certain()) {
       if (!claimed) return;

@@ -9,7 +9,7 @@ import { formatMicroTime, parseMicroTime } from "../runtime/microtime.ts";
 import { leaseKind } from "./kinds.ts";
 import type { Draft, KubeClient, WriteResult } from "./types.ts";
 
-/** A Lease as the protocol reads it, with the object that it was read from: what we do not decide is written back. */
+/** The protocol's view of a Lease, plus the original object so that updates preserve unrelated fields. */
 export interface FencedLease {
   view: LeaseView;
   object: LeaseObject;
@@ -23,7 +23,7 @@ export interface ResourceName {
 
 export const keyOf = ({ namespace, name }: ResourceName): `${string}/${string}` => `${namespace}/${name}`;
 
-/** The resource of a labelled Lease; undefined where its name is not the one that we would give. */
+/** Returns the resource of a labeled Lease, or undefined if the Lease's name or label does not match that resource. */
 export const resourceOfLease = ({ metadata }: LeaseObject): ResourceName | undefined => {
   const label = metadata.labels?.[resourceLabel];
   const name = metadata.annotations?.[leaseAnnotations.resource] ?? label;
@@ -35,7 +35,10 @@ export const resourceOfLease = ({ metadata }: LeaseObject): ResourceName | undef
 
 const isHolder = (text: string): text is HolderId => text.includes("/");
 
-/** `holder=reason` separated by blanks: flat, and readable by kubectl. What does not parse was not written by us. */
+/**
+ * Parses space-separated `holder=reason` pairs, a format readable in kubectl. Malformed entries are foreign and
+ * ignored.
+ */
 const parseEnded = (text: string | undefined): EndedAttempt[] =>
   (text ?? "").split(" ").flatMap((entry) => {
     const cut = entry.lastIndexOf("=");
@@ -47,7 +50,7 @@ const parseEnded = (text: string | undefined): EndedAttempt[] =>
 const formatEnded = (ended: readonly EndedAttempt[]): string =>
   ended.map(({ holder, reason }) => `${holder}=${reason}`).join(" ");
 
-/** Reads a Lease. A holder that is not of our form is a foreign one: it holds, and it matches no attempt. */
+/** Parses a Lease. A holder identity in another format is foreign: the Lease is held, but matches no attempt. */
 export const readLease = (object: LeaseObject, resource: ResourceName): FencedLease => {
   const { metadata, spec } = object;
   const notes = metadata.annotations ?? {};
@@ -83,7 +86,7 @@ export const readLease = (object: LeaseObject, resource: ResourceName): FencedLe
   };
 };
 
-/** Seconds from the grant to its end at `end`, or when its last term ran out; 0 where the Lease does not say. */
+/** Seconds from the grant until `end` or expiry, whichever is earlier. Returns 0 if timestamps are missing. */
 export const heldSeconds = ({ view, object }: FencedLease, end: WallTime): number => {
   const begun = parseMicroTime(object.spec.acquireTime ?? "");
   if (begun === undefined || view.renewTime === undefined) return 0;
@@ -97,10 +100,10 @@ const set = (notes: Record<string, string>, name: string, value: string | undefi
   else notes[name] = value;
 };
 
-/** leaseTransitions is an int32 of the API that nothing depends on: it stops at its end instead of failing a write. */
+/** leaseTransitions is an informational int32, so it saturates instead of failing a write. */
 const transitionsMax = 2_147_483_647;
 
-/** The body of a PUT: what was read, changed where the protocol decides, conditional on uid and resourceVersion. [R] */
+/** Builds a PUT body by applying `change` to the object that was read, conditional on its uid and resourceVersion. [R] */
 const leaseDraft = ({ object }: FencedLease, change: LeaseChange): Draft<LeaseObject> => {
   const notes = { ...object.metadata.annotations };
   set(notes, leaseAnnotations.format, String(leaseFormat));
@@ -127,7 +130,7 @@ const leaseDraft = ({ object }: FencedLease, change: LeaseChange): Draft<LeaseOb
   };
 };
 
-/** A Lease of ours without a holder and without credit: the only kind that anyone of us ever creates. [R] */
+/** Fenceline creates a resource's Lease only in this form: without a holder or a reserved token range. [R] */
 export const emptyLease = (resource: ResourceName): Draft<LeaseObject> => ({
   metadata: {
     name: leaseName(resource.name),
@@ -141,7 +144,7 @@ export const emptyLease = (resource: ResourceName): Draft<LeaseObject> => ({
   spec: {},
 });
 
-/** Reads and writes of the Leases of resources. Reads are fresh; writes are typed and conditional. */
+/** Access to the Leases of resources. Reads are uncached; writes are conditional and return typed outcomes. */
 export interface Leases {
   get(resource: ResourceName, signal?: AbortSignal): Promise<FencedLease | undefined>;
   create(resource: ResourceName, signal?: AbortSignal): Promise<WriteResult<FencedLease>>;

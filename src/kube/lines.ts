@@ -1,18 +1,18 @@
 import { StringDecoder } from "node:string_decoder";
 
-/** What can hold the other side back while nobody reads. */
+/** Backpressure control for the sender. */
 export interface Flow {
   pause(): void;
   resume(): void;
 }
 
-/** Characters that may wait to be read before the other side is held back. */
+/** Number of buffered characters above which the sender is paused. */
 const highWater = 1 << 20;
 
-/** Bytes in, whole lines out. A rest without a line end comes last, if the stream ended in order. */
+/** Splits a byte stream into lines. An unterminated last line is emitted only if the stream ends cleanly. */
 export class LineQueue {
   flow: Flow | undefined;
-  /** Called once, when the stream has ended in whatever way. */
+  /** Called once when the stream ends or fails. */
   onEnd: (() => void) | undefined;
   #decoder = new StringDecoder("utf8");
   #rest: string[] = [];
@@ -24,7 +24,7 @@ export class LineQueue {
 
   push(chunk: Buffer): void {
     const parts = this.#decoder.write(chunk).split("\n");
-    // The rest is kept in pieces: joining it for each chunk of a long line would copy it over and over.
+    // Keep a partial line in pieces: joining on every chunk would copy a long line repeatedly.
     this.#rest.push(parts[0] ?? "");
     for (const part of parts.slice(1)) {
       this.#add(this.#rest.join(""));

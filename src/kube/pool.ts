@@ -2,11 +2,11 @@ import { type Dispatcher, Pool, ProxyAgent, Socks5ProxyAgent } from "undici";
 import type { Access } from "./config.ts";
 import type { Credential } from "./auth/credentials.ts";
 
-/** Below the 90 s or more after which an API server closes idle connections: we close first, so no request races it. */
+/** Below the API server's idle timeout of at least 90 s, so no request races with a server-side close. */
 const idleMs = 60_000;
 
 const dispatcherOf = ({ server, proxy }: Access, { tls }: Credential, timeoutMs: number): Dispatcher => {
-  // Time limits are the transport's. HTTP/2 would put watches and requests onto one connection.
+  // The transport enforces timeouts. HTTP/2 would put watches and requests on one connection.
   const keep = { keepAliveTimeout: idleMs, headersTimeout: 0, bodyTimeout: 0, pipelining: 1, allowH2: false };
   const connect = {
     ...tls,
@@ -22,12 +22,12 @@ const dispatcherOf = ({ server, proxy }: Access, { tls }: Credential, timeoutMs:
 
 export interface ConnectionPool {
   for(credential: Credential): Dispatcher;
-  /** Requests that run on its connections end there; none is added. */
+  /** Stops reusing the current connections. In-flight requests finish. */
   retire(): void;
   destroy(): Promise<void>;
 }
 
-/** Connections that may be used again, all made with one set of TLS material. */
+/** A keep-alive pool that is replaced when the TLS material changes. */
 export const makePool = (access: Access, timeoutMs: number): ConnectionPool => {
   let current: { tlsKey: string; dispatcher: Dispatcher } | undefined;
   const retire = () => {

@@ -27,11 +27,11 @@ test.for<[server: string, noProxy: string, through: boolean]>([
   ["https://localhost:6443", "", false],
   ["https://127.9.9.9:6443", "", false],
   ["https://[::1]:6443", "", false],
-])("%s with NO_PROXY=%s: through the proxy %s", ([server, noProxy, want]) => {
+])("%s with NO_PROXY=%s uses the proxy: %s", ([server, noProxy, want]) => {
   expect(through(server, noProxy)).toBe(want);
 });
 
-test("lower case counts where upper case says nothing, and a bare address is an http proxy", () => {
+test("falls back to lower-case variables and treats a bare address as an HTTP proxy", () => {
   const server = new URL("https://api.example.com");
   expect(proxyFor(server, { HTTPS_PROXY: "", https_proxy: "proxy:3128" })).toBe(proxy);
   expect(proxyFor(server, { HTTP_PROXY: proxy })).toBeUndefined();

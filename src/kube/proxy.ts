@@ -1,4 +1,4 @@
-/** Which proxy leads to the API server where the kubeconfig names none: the one that kubectl would take. */
+/** Selects a proxy from the environment as kubectl does, if the kubeconfig sets none. */
 import { BlockList, isIP } from "node:net";
 import type { Environment } from "../api/environment.ts";
 
@@ -8,7 +8,7 @@ const loopback = new BlockList();
 loopback.addSubnet("127.0.0.0", 8, "ipv4");
 loopback.addAddress("::1", "ipv6");
 
-/** Whether one entry of NO_PROXY speaks of this host: `*`, an address, a network, or a domain with all below it. */
+/** Whether a NO_PROXY entry matches the host: `*`, an IP address, a CIDR range, or a domain and its subdomains. */
 const matches = (entry: string, host: string, port: string): boolean => {
   if (entry === "*") return true;
   const [, network = "", prefix] = /^(.+)\/(\d+)$/.exec(entry) ?? [];
@@ -30,7 +30,7 @@ const matches = (entry: string, host: string, port: string): boolean => {
   return domain !== "" && (host === domain || host.endsWith(`.${domain}`));
 };
 
-/** The proxy of HTTPS_PROXY (HTTP_PROXY for plain http), unless NO_PROXY names the server or it is this machine. */
+/** Returns HTTPS_PROXY (HTTP_PROXY for plain HTTP), unless the server matches NO_PROXY or is a loopback address. */
 export const proxyFor = (server: URL, env: Environment): string | undefined => {
   const of = (name: string) => env[name] || env[name.toLowerCase()] || undefined;
   const secure = server.protocol === "https:";

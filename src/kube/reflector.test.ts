@@ -44,7 +44,7 @@ const setup = async (
   running.push(stop);
   const done = reflector.start(stop.signal);
   await settle();
-  /** The cache is what a fresh list would give. */
+  /** Asserts that the cache matches a fresh list. */
   const level = () => {
     const cached = reflector.list().map((object) => [object.metadata.name, object.metadata]);
     expect(new Map(cached as [string, unknown][])).toEqual(
@@ -54,8 +54,8 @@ const setup = async (
   return { clock, server, reflector, changes, states, logged, stop, done, level };
 };
 
-describe("in order", () => {
-  it("lists, then follows", async () => {
+describe("normal operation", () => {
+  it("lists, then applies watch events", async () => {
     const { server, reflector, changes, level } = await setup({ objects: ["a", "b"] });
     await reflector.synced();
     server.put("c", lease("x"));
@@ -68,7 +68,7 @@ describe("in order", () => {
     level();
   });
 
-  it("reads all pages of a long list at one position", async () => {
+  it("reads all pages of a long list before watching", async () => {
     const names = Array.from({ length: 1201 }, (_, index) => `lease-${index}`);
     const { server, reflector, level } = await setup({ objects: names });
     expect(server.verbs()).toEqual(["list", "list", "list", "watch"]);
@@ -76,7 +76,7 @@ describe("in order", () => {
     level();
   });
 
-  it("opens the watch again and again without a list, a gap or an interruption", async () => {
+  it("reopens the watch repeatedly without a relist or an interruption", async () => {
     const { server, reflector, states, clock } = await setup();
     await clock.advance(600_000);
     expect(server.verbs().filter((verb) => verb === "list")).toHaveLength(1);
@@ -88,7 +88,7 @@ describe("in order", () => {
     expect(reflector.healthy()).toBe(true);
   });
 
-  it("moves its position by bookmarks, so that a quiet kind survives compaction", async () => {
+  it("advances its resourceVersion with bookmarks, so an idle watch survives compaction", async () => {
     const { server, reflector, clock } = await setup();
     server.remove("nothing-of-ours");
     for (let minute = 0; minute < 10; minute++) {
@@ -98,7 +98,7 @@ describe("in order", () => {
     expect(reflector.stats().lists).toBe(1);
   });
 
-  it("asks where the server stands when no bookmark came", async () => {
+  it("checks the server's resourceVersion after a watch without a bookmark", async () => {
     const { server, clock, reflector } = await setup();
     server.withoutBookmarks();
     await clock.advance(31_000);
@@ -109,7 +109,7 @@ describe("in order", () => {
 });
 
 describe("faults", () => {
-  it("resumes a watch that was cut, without a list, and misses nothing", async () => {
+  it("resumes a broken watch without relisting or missing changes", async () => {
     const { server, reflector, states, clock, changes, level } = await setup();
     const before = reflector.epoch();
     server.cut();
@@ -129,7 +129,7 @@ describe("faults", () => {
     level();
   });
 
-  it("finds a half-open watch by its missing end, within 35 s", async () => {
+  it("detects a half-open watch within 35 s", async () => {
     const { server, states, clock, level } = await setup();
     server.silence();
     server.put("b", lease("x"));
@@ -138,7 +138,7 @@ describe("faults", () => {
     level();
   });
 
-  it("ends an attempt that hangs, and goes on when it no longer does", async () => {
+  it("recovers after a hanging request is aborted", async () => {
     const { server, reflector, clock, level } = await setup();
     server.cut();
     const limit = new AbortController();
@@ -152,7 +152,7 @@ describe("faults", () => {
     level();
   });
 
-  it.each(["status", "event"] as const)("answers 410 as %s with a list", async (form) => {
+  it.each(["status", "event"] as const)("relists after a 410 %s", async (form) => {
     const { server, reflector, states, clock, level } = await setup();
     if (form === "event") server.say(gone);
     else server.cut();
@@ -165,7 +165,7 @@ describe("faults", () => {
     level();
   });
 
-  it("begins a list anew when a later page answers 410", async () => {
+  it("restarts a list when a later page returns 410", async () => {
     const names = Array.from({ length: 700 }, (_, index) => `lease-${index}`);
     const clock = makeFakeClock();
     const server = makeListWatchServer(clock);
@@ -207,7 +207,7 @@ describe("faults", () => {
     level();
   });
 
-  it("reports what was deleted and re-created in a gap as both", async () => {
+  it("reports an object recreated during a gap as deleted and added", async () => {
     const { server, changes, clock } = await setup();
     server.cut();
     server.remove("a");
@@ -217,7 +217,7 @@ describe("faults", () => {
     expect(changes).toEqual(["added a", "deleted a", "added a"]);
   });
 
-  it("takes half a line for a broken connection and resumes before it", async () => {
+  it("treats a truncated line as a broken connection and resumes before it", async () => {
     const { server, reflector, clock, level, states } = await setup();
     server.say('{"type":"MODIFIED","object":{"metadata":{"na');
     await clock.advance(1_000);
@@ -228,7 +228,7 @@ describe("faults", () => {
     level();
   });
 
-  it("waits as long as the server asks", async () => {
+  it("honors Retry-After", async () => {
     const { server, clock } = await setup();
     server.cut();
     server.intercept(() => ({ ...failure(429, "TooManyRequests"), headers: { "retry-after": "7" } }));
@@ -241,12 +241,12 @@ describe("faults", () => {
   });
 
   it.each([
-    ["refuses every request", () => reset()],
-    ["answers 500", () => failure(500, "InternalError")],
-    ["answers 429", () => failure(429, "TooManyRequests")],
-    ["answers 401", () => failure(401, "Unauthorized")],
-    ["answers 410", () => failure(410, "Expired")],
-    ["answers what is no list", () => ({ status: 200, headers: {}, body: "<html>" })],
+    ["resets every connection", () => reset()],
+    ["returns 500", () => failure(500, "InternalError")],
+    ["returns 429", () => failure(429, "TooManyRequests")],
+    ["returns 401", () => failure(401, "Unauthorized")],
+    ["returns 410", () => failure(410, "Expired")],
+    ["returns an invalid list", () => ({ status: 200, headers: {}, body: "<html>" })],
   ])("sends at most 30 requests a minute to a server that %s", async (_name, fault) => {
     const { server, clock, reflector, level } = await setup();
     server.cut();
@@ -281,7 +281,7 @@ describe("faults", () => {
 });
 
 describe("a server that was restored from a backup", () => {
-  it("is found when the connection broke, and answered by a list", async () => {
+  it("is detected after a broken connection and triggers a relist", async () => {
     const { server, reflector, clock, level, changes } = await setup();
     const restore = server.snapshot();
     server.put("b", lease("x"));
@@ -295,7 +295,7 @@ describe("a server that was restored from a backup", () => {
     level();
   });
 
-  it("is found by a watch that gets no bookmark, though no connection broke", async () => {
+  it("is detected by a missing bookmark while the connection stays up", async () => {
     const { server, clock, level, reflector } = await setup();
     const restore = server.snapshot();
     for (const name of ["b", "c", "d", "e"]) server.put(name, lease("x"));
@@ -307,7 +307,7 @@ describe("a server that was restored from a backup", () => {
     level();
   });
 
-  it("is found after an outage even if it is past our position again", async () => {
+  it("is detected after an outage even if its resourceVersion has caught up", async () => {
     const { server, reflector, clock, level, changes } = await setup();
     const restore = server.snapshot();
     server.put("a", lease("y"));
@@ -324,7 +324,7 @@ describe("a server that was restored from a backup", () => {
     level();
   });
 
-  it("is found by a bookmark below our position", async () => {
+  it("is detected by a bookmark with a lower resourceVersion", async () => {
     const { server, clock, level, reflector } = await setup();
     server.put("b", lease("x"));
     await settle();
@@ -334,7 +334,7 @@ describe("a server that was restored from a backup", () => {
     level();
   });
 
-  it("answers 'Too large resource version', as status and as event, with a list", async () => {
+  it("triggers a relist with 'Too large resource version' as a status or an event", async () => {
     const tooLarge = {
       kind: "Status",
       code: 504,
@@ -358,8 +358,8 @@ describe("a server that was restored from a backup", () => {
   });
 });
 
-describe("what others do wrong", () => {
-  it("counts and logs what a handler throws, at once or later, and goes on", async () => {
+describe("handler errors and invalid objects", () => {
+  it("counts and logs synchronous and asynchronous handler errors, and continues", async () => {
     let calls = 0;
     const { server, reflector, logged, level } = await setup({
       onChange: () => {
@@ -375,7 +375,7 @@ describe("what others do wrong", () => {
     level();
   });
 
-  it("leaves out an object that cannot be read, says so, and takes it when it can", async () => {
+  it("skips and logs an invalid object, and caches it once it is valid", async () => {
     const { server, reflector, logged } = await setup({ objects: [] });
     server.put("bad", { spec: { leaseDurationSeconds: "ten" } });
     server.put("good", lease("x"));
@@ -389,7 +389,7 @@ describe("what others do wrong", () => {
     expect(reflector.stats().unreadable.size).toBe(0);
   });
 
-  it("keeps the last readable state of an object, also through a list", async () => {
+  it("keeps the last valid state of an object across a relist", async () => {
     const { server, reflector, clock, changes } = await setup();
     server.put("a", { spec: { leaseTransitions: 2 ** 40 } });
     server.say(gone);
@@ -406,7 +406,7 @@ describe("what others do wrong", () => {
 });
 
 describe("a clean stop", () => {
-  it("during the list: nothing is opened and nothing called afterwards", async () => {
+  it("during the list opens no watch and calls no handler", async () => {
     const clock = makeFakeClock();
     const server = makeListWatchServer(clock);
     server.put("a", lease("x"));
@@ -432,7 +432,7 @@ describe("a clean stop", () => {
     expect(clock.pending()).toBe(0);
   });
 
-  it("during the watch", async () => {
+  it("during the watch closes it and reports no more changes", async () => {
     const { server, reflector, stop, done, clock, changes, states } = await setup();
     stop.abort();
     await done;
@@ -447,7 +447,7 @@ describe("a clean stop", () => {
     expect(clock.pending()).toBe(0);
   });
 
-  it("during back-off", async () => {
+  it("during backoff sends no more requests", async () => {
     const { server, stop, done, clock } = await setup();
     server.intercept(() => reset());
     server.cut();
@@ -460,7 +460,7 @@ describe("a clean stop", () => {
     expect(clock.pending()).toBe(0);
   });
 
-  it("while a handler runs: no later change of the same list is reported", async () => {
+  it("during a handler suppresses the remaining changes of the list", async () => {
     const stop = new AbortController();
     const clock = makeFakeClock();
     const server = makeListWatchServer(clock);
@@ -484,7 +484,7 @@ describe("a clean stop", () => {
 });
 
 describe("a throttled watch", () => {
-  /** The current watch ends in order, and the following ones get 429 until `recover`. */
+  /** The current watch ends cleanly, and later ones get 429 until `recover`. */
   const throttle = async () => {
     const world = await setup();
     const { server, clock } = world;

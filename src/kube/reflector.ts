@@ -1,28 +1,28 @@
 /**
- * A copy of what the API server has of one kind, kept level by list and watch.
+ * A cache of one kind, synced with the API server by list and watch.
  *
- * | state | does | then |
+ * | state | action | next |
  * | --- | --- | --- |
- * | listing | reads all pages | watching · back-off when it fails, also by 410 on a later page |
- * | verifying | asks for the server's resourceVersion | watching · listing when it is below ours (restore) |
- * | watching | reads lines for 20 … 30 s, until the server ends the watch in order | watching · verifying if no bookmark came |
- * | back-off | waits 0.25 … 10 s, jittered, or what the server asks for | verifying after a broken watch or a 429 · else listing |
+ * | listing | reads all pages | watching; backoff on failure, including a 410 on a later page |
+ * | verifying | reads the server's resourceVersion | watching; listing if it is below ours (restore) |
+ * | watching | reads events for 20 to 30 s, until the server closes the watch | watching; verifying if no bookmark arrived |
+ * | backoff | waits 0.25 to 10 s with jitter, or for Retry-After | verifying after a broken watch or a 429; otherwise listing |
  *
- * Watches are short, because the server sends a bookmark 2 s before the end of each: a bookmark proves that the
- * connection is alive and the position current. A watch that does not end in order within 5 s of its time is dead
- * (half-open), so silence lasts 35 s at most. A watch from a resourceVersion above the server's own, as after a restore
- * of etcd, is silent without an error: it gets no bookmark, or one below our position, and either leads to a list.
+ * Watches are short because the server sends a bookmark 2 s before each one ends, which proves that the connection is
+ * alive and the position is current. A watch that overruns its timeout by 5 s is treated as half-open, so a dead
+ * connection is detected within 35 s. A watch from a resourceVersion above the server's, as after an etcd restore,
+ * returns no error. It gets either no bookmark or one below our position, and both lead to a relist.
  *
- * What may be concluded:
- * - The cache never skips an object: each one is shown in a state that the server had at or after the last list, and the
- *   newest state arrives as long as the server can be reached. States in between may be left out by a list.
- * - While {@link Reflector.epoch} stays the same, an object whose uid and resourceVersion stay the same did not change,
- *   and the server could be reached all the while.
- * - The epoch grows when the watch ends in any way but in order, and again when the next one is accepted. Whoever
- *   judges "nothing happened for so long" begins anew with each epoch. Objects that changed in the gap arrive as changes.
- *   Brief throttling (429) does not count: the cache only lags, and the next watch replays the gap.
- * - If etcd alone is restored and its API servers run on, these go on showing what is gone, to everybody: they have to
- *   be restarted. Until then the cache equals what they show.
+ * Guarantees and limits:
+ * - The cache never skips an object. Each cached state existed on the server at or after the last list, and the newest
+ *   state arrives as long as the server is reachable. A relist may skip intermediate states.
+ * - While {@link Reflector.epoch} is unchanged, the server was continuously reachable, and an object with the same uid
+ *   and resourceVersion did not change.
+ * - The epoch increases when a watch ends abnormally, and again when the next one is accepted. Code that measures how
+ *   long an object has been unchanged must restart with each epoch. Objects that changed in the gap arrive as changes.
+ *   Brief throttling (429) keeps the epoch: the cache only lags, and the next watch replays the gap.
+ * - If etcd is restored while its API servers keep running, they serve the old state to all clients until they are
+ *   restarted. This cache shows the same state until then.
  */
 import { anyObjectSchema, bookmarkSchema, listSchema, statusSchema, watchEventSchema } from "../api/k8s.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
@@ -38,20 +38,20 @@ import { backoffMs } from "./backoff.ts";
 export interface ReflectorOptions<T extends KubeObject> extends RuntimeDeps {
   transport: Transport;
   kind: Kind<T>;
-  /** Left out: all namespaces. */
+  /** Default: all namespaces. */
   namespace?: string | undefined;
   labelSelector?: string | undefined;
   fieldSelector?: string | undefined;
-  /** Called in order, one by one, never twice for the same state. What it throws is counted and logged. */
+  /** Called for each change in order, never twice for the same state. Errors are counted and logged. */
   onChange?: (change: Change<T>) => void | Promise<void>;
   /**
-   * The server's history went back (a restore of etcd). Called before the changes that the new list brings; every object
-   * that stays is among them, changed or not.
+   * Called when an etcd restore is detected, before the changes from the new list. Those include every remaining
+   * object, changed or not.
    */
   onRegressed?: () => void;
-  /** The watch ended other than in order; the epoch has grown. */
+  /** Called when the watch ends abnormally, after the epoch increases. */
   onInterrupted?: (reason: string) => void;
-  /** A watch is accepted again, and what changed meanwhile is on its way; the epoch has grown once more. */
+  /** Called when a watch is accepted again, after the epoch increases. Missed changes may still be in flight. */
   onResumed?: () => void;
 }
 
@@ -63,39 +63,39 @@ export interface ReflectorStats {
   watches: number;
   interruptions: number;
   handlerErrors: number;
-  /** Objects whose last state could not be read, with the reason. The cache has an earlier state of them, or none. */
+  /** Parse errors by object key. The cache holds an earlier state of these objects, or none. */
   unreadable: ReadonlyMap<string, string>;
 }
 
 export interface Reflector<T extends KubeObject> {
-  /** Runs until `signal` is aborted; then resolves, and nothing is called any more. Never rejects. Once. */
+  /** Call once. Resolves when `signal` is aborted, after which no handler runs. Never rejects. */
   start(signal: AbortSignal): Promise<void>;
-  /** Resolves with the first whole list; rejects with the signal's reason if it is stopped before. */
+  /** Resolves after the first complete list. Rejects with the abort reason if stopped earlier. */
   synced(): Promise<void>;
-  /** Resolves if the server says that we may not read this, before it was ever read. */
+  /** Resolves on the first 403, so that callers need not wait for a sync that RBAC prevents. */
   denied(): Promise<void>;
   get(ref: Ref): T | undefined;
   list(): T[];
   epoch(): number;
-  /** Whether the cache is level, as far as can be known. A connection that died in silence is noticed within 35 s. */
+  /** Whether the cache is believed to be synced. A half-open connection is detected within 35 s. */
   healthy(): boolean;
   stats(): ReflectorStats;
 }
 
 const pageSize = 500;
 const watchSeconds = { least: 20, spread: 11 };
-/** A watch is asked for whole seconds, and the end of it has to travel. */
+/** Grace period after a watch's timeout, for rounding to seconds and network latency. */
 const lateMs = 5_000;
-/** A watch that lived this long was a good one: the next failure starts with a short delay again. */
+/** A watch that lasts this long resets the backoff. */
 const steadyMs = 10_000;
 const backoff = { baseMs: 250, ceilingMs: 10_000 };
 /** Longer throttling is an interruption, and could hide a restore of etcd. */
 const maxThrottledMs = backoff.ceilingMs;
 
-/** Our position is of no use any more: only a whole list helps. */
+/** The watch cannot resume from our resourceVersion, so a full list is required. */
 class Relist extends Error {}
 
-/** resourceVersions are decimal numbers that can be compared (Kubernetes ≥ 1.35 says so; etcd's always were). */
+/** resourceVersions are comparable decimal numbers: guaranteed from Kubernetes 1.35, and always true with etcd. */
 const isBelow = (a: string, b: string): boolean =>
   /^\d+$/.test(a) && /^\d+$/.test(b) && BigInt(a) < BigInt(b);
 
@@ -119,11 +119,11 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   let interrupted = false;
   let stopping: AbortSignal | undefined;
   let epoch = 0;
-  /** Where the next watch begins; undefined: with a list. */
+  /** The resourceVersion to watch from; undefined forces a list. */
   let position: string | undefined;
-  /** The last position there was. */
+  /** The last known resourceVersion, kept across a relist. */
   let newest: string | undefined;
-  /** The server's history is known to have gone back, and the next list will show it. */
+  /** A restore was detected and will be reported with the next list. */
   let regressed = false;
   let verified = true;
   let accepted = false;
@@ -135,7 +135,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
 
   const handlerFailed = (error: unknown) => {
     counts.handlerErrors++;
-    log.error({ kind: resource, error: errorOf(error) }, "handler of a change failed");
+    log.error({ kind: resource, error: errorOf(error) }, "change handler failed");
   };
 
   const guarded = (call: () => void | Promise<void>) => {
@@ -195,7 +195,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     position = newest = to;
   };
 
-  /** One object as its kind reads it. One that cannot be read is noted, and never stops the others. */
+  /** Parses one object. An invalid object is recorded and does not block the others. */
   const readObject = (value: unknown) => {
     const metadata = anyObjectSchema.safeParse(value).data?.metadata ?? {};
     const ref: Ref = { namespace: metadata.namespace, name: metadata.name ?? "?" };
@@ -231,7 +231,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       resourceVersion = page.resourceVersion;
     } while (next !== undefined);
     for (const key of unreadable.keys()) if (!seen.has(key)) unreadable.delete(key);
-    // Past our position again after an outage, only the objects themselves show that history went back.
+    // If a restored server has already passed our resourceVersion, only individual objects reveal the restore.
     if (objects.some((object) => isOlder(object, cache.get(object.metadata)))) regressed = true;
     if (newest !== undefined && isBelow(resourceVersion, newest)) regressed = true;
     position = newest = resourceVersion;
@@ -272,7 +272,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     return "change";
   };
 
-  /** Returns when the server ends the watch in order. */
+  /** Returns when the server closes the watch cleanly. */
   const watch = async (from: string, signal: AbortSignal) => {
     const timeoutSeconds = watchSeconds.least + Math.floor(random.float() * watchSeconds.spread);
     const request = {
@@ -291,7 +291,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       resource,
     };
     if (signal.aborted) return;
-    // AbortSignal.any would keep all that listens to it for as long as nothing is aborted.
+    // AbortSignal.any would retain its listeners until a signal is aborted.
     const attempt = new AbortController();
     const stop = () => attempt.abort(signal.reason);
     signal.addEventListener("abort", stop);
@@ -322,7 +322,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     } catch (error) {
       verified = false;
       if (stalled)
-        throw new KubeError("unreachable", "the watch fell silent and did not end in its time", {
+        throw new KubeError("unreachable", "the watch stalled past its timeout", {
           cause: error,
         });
       throw error;
@@ -359,8 +359,8 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
         if (signal.aborted) break;
         const throttled = !accepted && error instanceof KubeError && error.status === 429;
         if (throttled) throttledSince ??= clock.mono();
-        // Only a broken or throttled watch is resumed. After any other failure the server may have been restored meanwhile,
-        // and be past our position again: nothing but a list shows that. A restarted API server answers 410 anyway.
+        // Only a broken or throttled watch is resumed. After any other failure the server may have been restored and
+        // passed our resourceVersion again, which only a list reveals. A restarted API server returns 410 anyway.
         if (!(accepted || throttled) || error instanceof Relist) position = undefined;
         if (!accepted) failures++;
         if (error instanceof KubeError && error.code === "forbidden") denied.resolve();

@@ -9,7 +9,7 @@ import { watchIn } from "./scoped.ts";
 const stop = new AbortController();
 afterEach(() => stop.abort());
 
-it("serves one namespace while another may not be read: it was deleted, and our Role with it", async () => {
+it("serves one namespace while access to another is denied", async () => {
   const clock = makeFakeClock();
   const nothing = () => {};
   const log: Logger = { debug: nothing, info: nothing, warn: nothing, error: nothing };

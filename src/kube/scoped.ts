@@ -1,15 +1,15 @@
 import type { Reflector } from "./reflector.ts";
 import type { KubeObject } from "./types.ts";
 
-/** What others need of a watch. */
+/** The part of a reflector that consumers use. */
 export type Watched<T extends KubeObject> = Pick<
   Reflector<T>,
   "start" | "synced" | "get" | "list" | "epoch" | "healthy"
 >;
 
 /**
- * One kind in all namespaces, or in some: then each has a watch of its own, because roles may end at namespaces. One that
- * was deleted, and our Role with it, must not keep the others from being served: it counts as read, and stays empty.
+ * Watches one kind cluster-wide, or with one watch per namespace to support namespaced Roles. Deleting a namespace also
+ * deletes its Role. That must not block the others, so a forbidden namespace counts as synced and empty.
  */
 export const watchIn = <T extends KubeObject>(
   namespaces: readonly string[] | undefined,

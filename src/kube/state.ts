@@ -6,20 +6,20 @@ import { higher, noToken, parseToken } from "../core/token.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import { type FencedLease, keyOf } from "./leases.ts";
 
-/** What the reader of a state knows beside the two objects. */
+/** The caller's own observations, which neither the FencedResource nor the Lease contains. */
 export interface ReaderState {
-  /** The lease ran out by the reader's own observation, and nobody took it. */
+  /** The caller observed the lease expire, and it has not been taken over. */
   expired: boolean;
   waiters: number;
 }
 
-/** When a lease ends by the times that its holder wrote. For people: nobody may decide by it. */
+/** Expiry according to the Lease's timestamps. For display only: never use it to decide ownership. */
 const expiryOf = ({ view }: FencedLease): string | null =>
   view.renewTime === undefined || view.durationSeconds === undefined
     ? null
     : formatMicroTime(wallTime(view.renewTime + BigInt(view.durationSeconds) * 1_000_000n));
 
-/** The state of a resource as one flat record: from the Lease where there is one, else from the status' mirrors. */
+/** Builds the state of a resource from its Lease, falling back to its status. */
 export const stateOf = (
   resource: FencedResource,
   lease: FencedLease | undefined,
@@ -29,7 +29,7 @@ export const stateOf = (
   const view = lease?.view;
   const held = view?.holder !== undefined;
   const ready = status?.conditions?.find(({ type }) => type === "Ready");
-  // Ready repeats the words of what keeps it from being so; another condition may fail beside it.
+  // Ready copies the message of the condition that blocks it. Match on that, because others may also be false.
   const failing =
     status?.conditions?.find(({ type, message }) => type !== "Ready" && message === ready?.message) ?? ready;
   const mirrored = parseToken(status?.tokens?.granted ?? "0") ?? noToken;

@@ -94,7 +94,7 @@ const failure = async (promise: Promise<unknown>): Promise<TransportError> => {
 };
 
 const apiVersion = "client.authentication.k8s.io/v1";
-/** What a plugin prints. */
+/** Builds a credential plugin's output. */
 const credential = (token: string) =>
   JSON.stringify({ apiVersion, kind: "ExecCredential", status: { token } });
 /** A user whose plugin is this script. */
@@ -104,7 +104,7 @@ const plugin = (script: string) => ({
 
 const never: RequestListener = (_request, response) => response.end("{}");
 
-describe("a server that cannot be used is one line of error, and nothing was sent", () => {
+describe("an unusable server produces a one-line error", () => {
   it.each<[string, () => Promise<[server: string, options?: object]>, string, RegExp]>([
     [
       "expired certificate",
@@ -118,7 +118,7 @@ describe("a server that cannot be used is one line of error, and nothing was sen
         return [`https://127.0.0.1:${await https(never, { cert: old.cert, key: old.key })}`];
       },
       "bad_config",
-      /certificate out of its time .*clusters\[c\]\.cluster\.server/,
+      /certificate that has expired or is not yet valid .*clusters\[c\]\.cluster\.server/,
     ],
     [
       "untrusted CA",
@@ -152,7 +152,7 @@ describe("a server that cannot be used is one line of error, and nothing was sen
       /for another name .*tls-server-name/,
     ],
     [
-      "plain HTTP where HTTPS is asked for",
+      "https URL for a plain HTTP server",
       async () => [`https://127.0.0.1:${await listen(createHttp(never))}`],
       "bad_config",
       /does not speak TLS, perhaps plain HTTP: check scheme and port in .*cluster\.server/,
@@ -166,7 +166,7 @@ describe("a server that cannot be used is one line of error, and nothing was sen
         return [`https://127.0.0.1:${port}`];
       },
       "unreachable",
-      /nothing listens there: .*cluster\.server/,
+      /connection refused \(ECONNREFUSED\): .*cluster\.server/,
     ],
     [
       "unknown name",
@@ -175,10 +175,10 @@ describe("a server that cannot be used is one line of error, and nothing was sen
       /no-such-host\.invalid does not resolve/,
     ],
     [
-      "silence at the handshake",
+      "handshake timeout",
       async () => [`https://127.0.0.1:${await listen(createTcp())}`, { timeoutMs: 100 }],
       "unreachable",
-      /did not answer within 100 ms/,
+      /did not respond within 100 ms/,
     ],
   ])("%s", async (_name, make, code, line) => {
     const [server, options] = await make();
@@ -191,7 +191,7 @@ describe("a server that cannot be used is one line of error, and nothing was sen
     expect(watching).toMatchObject({ code, sent: false });
   });
 
-  it("HTTPS where plain HTTP is asked for", async () => {
+  it("http URL for an HTTPS server", async () => {
     const port = await listen(
       createHttp((_request, response) =>
         response.writeHead(400).end("Client sent an HTTP request to an HTTPS server.\n"),
@@ -200,17 +200,17 @@ describe("a server that cannot be used is one line of error, and nothing was sen
     const { transport } = connect(`http://127.0.0.1:${port}`);
     const error = await failure(transport.request(get));
     expect(error.code).toBe("bad_config");
-    expect(error.message).toMatch(/write https in .*cluster\.server/);
+    expect(error.message).toMatch(/use https in .*cluster\.server/);
   });
 
-  it("something that speaks another language", async () => {
+  it("non-HTTP server", async () => {
     const port = await listen(createTcp((socket) => socket.end("-ERR unknown command\r\n")));
     const error = await failure(connect(`http://127.0.0.1:${port}`).transport.request(get));
     expect(error.code).toBe("bad_answer");
-    expect(error.message).toMatch(/does not speak HTTP/);
+    expect(error.message).toMatch(/invalid HTTP response/);
   });
 
-  it("a client certificate that the server's TLS refuses", async () => {
+  it("client certificate rejected in the TLS handshake", async () => {
     const port = await https(never, { requestCert: true, rejectUnauthorized: true, ca: [ca.cert] });
     const error = await failure(connect(`https://127.0.0.1:${port}`).transport.request(get));
     expect(error.message).toMatch(/client-certificate|other side closed|ECONNRESET|socket/);
@@ -225,13 +225,13 @@ describe("requests", () => {
     const { transport, counts } = connect(`https://127.0.0.1:${await listen(server)}`);
     for (let i = 0; i < 5; i++)
       expect(await transport.request(put)).toMatchObject({ status: 200, body: "{}" });
-    // One that has just answered is not free again within the same turn of the event loop.
+    // A connection is not reusable in the event loop turn in which its response ends.
     expect(connections).toBeLessThanOrEqual(2);
     expect(counts).toHaveLength(5);
     expect(counts[0]).toMatchObject({ verb: "update", resource: "leases", code: "200" });
   });
 
-  it("keep the path of a server below a prefix", async () => {
+  it("keep the path prefix of the server URL", async () => {
     const port = await https((request, response) => response.end(request.url));
     const { transport } = connect(`https://127.0.0.1:${port}/k8s/clusters/a/`);
     expect((await transport.request({ ...get, path: "/api/v1/pods?limit=1" })).body).toBe(
@@ -239,7 +239,7 @@ describe("requests", () => {
     );
   });
 
-  it("that no answer came to were sent, whatever ended them", async () => {
+  it("count as sent when the connection breaks before or during the response", async () => {
     const port = await https((request, response) => {
       if (request.headers["x"] === "never") return;
       if (request.method === "PUT") request.socket.destroy();
@@ -251,7 +251,7 @@ describe("requests", () => {
     expect(counts.map(({ code }) => code)).toEqual(["none", "none"]);
   });
 
-  it("that ran out of time take their connection down and poison no later one", async () => {
+  it("close their connection on timeout without affecting later requests", async () => {
     let hang = true;
     let closed = 0;
     const server = createHttps(serving, (_request, response) => {
@@ -265,7 +265,7 @@ describe("requests", () => {
     expect(await transport.request(put)).toMatchObject({ status: 200 });
   });
 
-  it("leave idle connections that went silent behind after the first of them ran out of time", async () => {
+  it("stop reusing idle connections after one of them times out", async () => {
     const silent = new WeakSet<object>();
     const sockets: object[] = [];
     const held: (() => void)[] = [];
@@ -285,7 +285,7 @@ describe("requests", () => {
     for (let i = 0; i < 4; i++) expect(await transport.request(put)).toMatchObject({ status: 200 });
   });
 
-  it("take as long as they need while the answer moves on", async () => {
+  it("do not time out while response data keeps arriving", async () => {
     const port = await https((_request, response) => {
       let left = 8;
       const drip = () => (left-- > 0 ? response.write("x", () => setTimeout(drip, 200)) : response.end());
@@ -295,7 +295,7 @@ describe("requests", () => {
     expect((await transport.request(get)).body).toBe("xxxxxxxx");
   });
 
-  it("end with their caller: unsent before, sent after", async () => {
+  it("report whether they were sent when the caller aborts", async () => {
     const arrived = Promise.withResolvers<void>();
     const port = await https(() => arrived.resolve());
     const { transport } = connect(`https://127.0.0.1:${port}`);
@@ -307,13 +307,13 @@ describe("requests", () => {
     expect(await pending).toMatchObject({ sent: true });
   });
 
-  it("are sent once more after a 401 when the token was rotated, and only then", async () => {
+  it("are retried after a 401 only if the token was rotated", async () => {
     const token = join(folder, "token");
     writeFileSync(token, "one");
     const seen: (string | undefined)[] = [];
     const port = await https((request, response) => {
       seen.push(request.headers.authorization);
-      // The file changes between the look at it and the answer: what the look alone would miss.
+      // Rotate the token while the request is in flight, after the file was checked.
       if (request.headers.authorization === "Bearer one") writeFileSync(token, "two!");
       response.writeHead(request.headers.authorization === "Bearer two!" ? 200 : 401).end("{}");
     });
@@ -325,7 +325,7 @@ describe("requests", () => {
     expect(seen).toEqual(["Bearer one", "Bearer two!", "Bearer three"]);
   });
 
-  it("are sent once more after a 401 with what the plugin gives when it is asked again", async () => {
+  it("are retried after a 401 with fresh plugin credentials", async () => {
     const counter = join(folder, "asked");
     const script = `echo x >> ${counter}; printf '${credential("t%s")}' $(wc -l < ${counter})`;
     const port = await https((request, response) =>
@@ -336,7 +336,7 @@ describe("requests", () => {
     expect(counts.map(({ code }) => code)).toEqual(["401", "200"]);
   });
 
-  it("wait for a plugin as long as it takes, or until their caller gives up", async () => {
+  it("wait for a plugin beyond the request timeout, unless the caller aborts", async () => {
     const port = await https((_request, response) => response.end("{}"));
     const user = plugin(`sleep 1; echo '${credential("late")}'`);
     const { transport } = connect(`https://127.0.0.1:${port}`, { user, timeoutMs: 800 });
@@ -351,7 +351,7 @@ describe("requests", () => {
 describe("watches", () => {
   const watch: HttpRequest = { ...get, verb: "watch" };
 
-  it("give whole lines, whatever pieces they came in, and the rest at an end in order", async () => {
+  it("reassemble lines from chunks and emit an unterminated last line on a clean end", async () => {
     const port = await https(async (_request, response) => {
       const bytes = Buffer.from('{"a":"ä"}\n{"b":"€"}\n\n{"c":1}');
       for (const byte of bytes) {
@@ -366,7 +366,7 @@ describe("watches", () => {
     expect(counts).toMatchObject([{ verb: "watch", code: "200" }]);
   });
 
-  it("throw when they are cut, and drop the half line", async () => {
+  it("throw on a broken connection and drop the partial line", async () => {
     const port = await https((request, response) => {
       response.write('{"a":1}\n{"b"', () => request.socket.destroy());
     });
@@ -383,7 +383,7 @@ describe("watches", () => {
     expect(lines).toEqual(['{"a":1}']);
   });
 
-  it("have their own connections, outlive the time limit, and end with their signal", async () => {
+  it("use separate connections, outlive the request timeout and end when aborted", async () => {
     let closed = 0;
     const server = createHttps(serving, (request, response) => {
       if (request.url === "/watch") response.write('{"a":1}\n');
@@ -408,7 +408,7 @@ describe("watches", () => {
     await expect.poll(() => closed).toBe(1);
   });
 
-  it("hold the server back while nobody reads", async () => {
+  it("apply backpressure while the consumer is not reading", async () => {
     const line = `${"x".repeat(100_000)}\n`;
     let written = 0;
     const port = await https(async (_request, response) => {
@@ -428,7 +428,7 @@ describe("watches", () => {
     expect(await all(answer.lines)).toHaveLength(400);
   });
 
-  it("give the body of an answer that is no watch", async () => {
+  it("return the body of an error response", async () => {
     const port = await https((_request, response) => response.writeHead(410).end('{"kind":"Status"}'));
     const answer = await connect(`https://127.0.0.1:${port}`).transport.open(
       watch,

@@ -1,8 +1,8 @@
 /**
- * HTTP/1.1 to one API server, with keep-alive. Watches have connections of their own.
+ * HTTP/1.1 transport to one API server, with keep-alive. Watches use separate connections.
  *
- * A request that runs into its time limit takes its connection down with it and retires the whole pool: what is dead on
- * one connection to a server is mostly dead on the others, and later requests should not find that out one by one.
+ * A timeout closes its connection and retires the whole request pool. If one connection is dead, the others usually are
+ * too, and later requests should not time out on each in turn.
  */
 import type { Dispatcher } from "undici";
 import { messageOf } from "../core/message.ts";
@@ -15,7 +15,7 @@ import { type Flow, LineQueue } from "./lines.ts";
 import { makePool } from "./pool.ts";
 import type { HttpAnswer, HttpRequest, Transport, WatchAnswer } from "./types.ts";
 
-/** One request as it ended. `code` is the HTTP status, or "none" where no answer came. */
+/** A finished request. `code` is the HTTP status, or "none" if there was no response. */
 export interface RequestCount {
   verb: string;
   resource: string;
@@ -26,7 +26,7 @@ export interface TransportOptions {
   access: Access;
   clock: Clock;
   onRequest?: (count: RequestCount) => void;
-  /** Without any progress: until the answer begins, and then between two pieces of it. Default 10 s. */
+  /** Inactivity timeout, before the response starts and between its chunks. Default 10 s. */
   timeoutMs?: number;
   userAgent?: string;
 }
@@ -36,18 +36,18 @@ interface Answered {
   headers: Record<string, string>;
 }
 
-/** What comes after status and headers. */
+/** Receives a response body. */
 interface Sink {
   data(chunk: Buffer): void;
   end(): void;
-  /** There is no whole answer, whether it had begun or not. */
+  /** Called if the response is missing or incomplete. */
   fail(error: TransportError): void;
 }
 
 interface Control {
-  /** Breaks an exchange off, and its connection with it; the reason says why. */
+  /** Aborts the exchange and closes its connection. The abort reason becomes the error message. */
   limit: AbortController;
-  /** A piece of the answer came: the time limit begins anew. */
+  /** Restarts the inactivity timeout. */
   progress: () => void;
 }
 
@@ -67,8 +67,8 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
   const pools = { requests: makePool(access, timeoutMs), watches: makePool(access, timeoutMs) };
 
   /**
-   * Starts one exchange. Resolves when status and headers are there; whatever ends it earlier rejects with a
-   * TransportError.
+   * Starts one exchange and resolves with the response status and headers. Rejects with a TransportError on any earlier
+   * failure.
    */
   const exchange = (
     dispatcher: Dispatcher,
@@ -106,10 +106,10 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
         ...(request.body !== undefined && { body: request.body }),
       },
       {
-        // Comes before the first byte is written: a request that was broken off in the queue is never written.
+        // Runs before the first byte is written, so a request aborted while queued is never sent.
         onRequestStart(given) {
           controller = given;
-          if (over) given.abort(new Error("broken off before it was sent"));
+          if (over) given.abort(new Error("aborted before it was sent"));
           else sent = true;
         },
         onResponseStart(flow, status, headers) {
@@ -134,7 +134,7 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
 
   const count = ({ verb, resource }: HttpRequest, code: string) => onRequest?.({ verb, resource, code });
 
-  /** A plugin ends by itself: who gives up does not wait for it. */
+  /** Loads credentials unless aborted. An abort leaves a running plugin to exit on its own. */
   const credentialWithin = async ({ signal }: AbortController): Promise<Credential> => {
     const gone = Promise.withResolvers<never>();
     const stop = () =>
@@ -150,9 +150,8 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
   };
 
   /**
-   * Runs `attempt` under the time limit, counts it, and runs it once more after a 401 if there are other credentials
-   * by now: a token or certificate was rotated. A 401 is given before anything is carried out, so this never applies
-   * a write twice.
+   * Runs and counts `attempt` under the timeout. After a 401 it retries once if the credentials have changed. The
+   * server returns 401 before processing a request, so this never applies a write twice.
    */
   const guarded = async <T extends { status: number }>(
     request: HttpRequest,
@@ -160,17 +159,17 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
     attempt: (credential: Credential, control: Control) => Promise<T>,
   ): Promise<T> => {
     const limit = new AbortController();
-    /** Not for the credentials: a plugin may have to ask a person first. */
+    /** The timeout excludes loading credentials, because a plugin may prompt the user. */
     let cancelTimer: (() => void) | undefined;
     const late = () => {
-      limit.abort(new Error(`API server ${server.origin} did not answer within ${timeoutMs} ms`));
+      limit.abort(new Error(`API server ${server.origin} did not respond within ${timeoutMs} ms`));
       pools.requests.retire();
     };
     const progress = () => {
       cancelTimer?.();
       cancelTimer = clock.timer(timeoutMs, late);
     };
-    const stop = () => limit.abort(new Error("the caller gave up", { cause: signal?.reason }));
+    const stop = () => limit.abort(new Error("the request was canceled", { cause: signal?.reason }));
     if (signal?.aborted === true) stop();
     signal?.addEventListener("abort", stop);
     const once = async (credential: Credential): Promise<T> => {
@@ -204,7 +203,7 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
       throw new TransportError(
         true,
         "bad_config",
-        `API server ${server.origin} speaks TLS: write https in ${access.names.server}`,
+        `API server ${server.origin} requires TLS: use https in ${access.names.server}`,
       );
     return { ...answered, body };
   };
@@ -217,7 +216,7 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
     request: (request, signal) =>
       guarded(request, signal, async (credential, { limit, progress }) => {
         const whole = Promise.withResolvers<string>();
-        // Where it fails before the answer begins, the exchange says so.
+        // `exchange` itself reports a failure before the response starts.
         whole.promise.catch(() => {});
         const chunks: Buffer[] = [];
         const { flow: _, ...answered } = await exchange(
@@ -257,7 +256,7 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
           for await (const line of queue.lines()) lines.push(line);
           return { ...wholeAnswer(answered, lines.join("\n")), lines: nothing() };
         }
-        // From here on the time limit is over: how long a watch may be silent is for its reader to say.
+        // The request timeout no longer applies: the consumer decides how long a watch may be idle.
         const stop = () => limit.abort(new Error("the watch was stopped", { cause: signal.reason }));
         signal.addEventListener("abort", stop);
         queue.onEnd = () => signal.removeEventListener("abort", stop);

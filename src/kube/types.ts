@@ -1,13 +1,13 @@
 /**
- * What the rest of the house sees of Kubernetes: kinds, reads, writes with typed results.
+ * The Kubernetes client interface: kinds, reads, and writes with typed results.
  *
- * The seam below it is {@link Transport}: requests and lines of text. Everything above is the shipped code, also in
- * the simulation, which brings a transport of its own.
+ * It is built on {@link Transport}, which carries requests and lines of text. The simulation replaces only the
+ * transport and runs the production code above it.
  */
 import type { z } from "zod";
 import type { objectMetaSchema } from "../api/k8s.ts";
 
-/** Metadata that every object carries. Everything else is the kind's own. */
+/** Metadata common to all kinds. */
 export type ObjectMeta = z.infer<typeof objectMetaSchema>;
 
 export interface KubeObject {
@@ -15,8 +15,8 @@ export interface KubeObject {
 }
 
 /**
- * One kind of object: where it lives, and how an answer is read. What `parse` leaves out is not kept anywhere, and a
- * PUT without it removes it: kinds that are written back keep all that others may have put there.
+ * The API location and parser of a kind. Fields that `parse` drops are not cached, and a PUT removes them, so kinds
+ * that are written back must preserve fields set by other clients.
  */
 export interface Kind<T extends KubeObject> {
   /** "" for the core group. */
@@ -25,31 +25,30 @@ export interface Kind<T extends KubeObject> {
   kind: string;
   plural: string;
   namespaced: boolean;
-  /** Reads one object that the server sent; throws a ZodError on one that is not of this shape. */
+  /** @throws ZodError if the object does not match the schema. */
   parse: (value: unknown) => T;
 }
 
-/** A named object; `namespace` is left out for cluster-scoped kinds. */
+/** An object reference. Omit `namespace` for cluster-scoped kinds. */
 export interface Ref {
   namespace?: string | undefined;
   name: string;
 }
 
-/** A read either finds the object or knows that it is not there. Whatever is neither is thrown as a KubeError. */
+/** A definite read result. Every other outcome is thrown as a KubeError. */
 export type ReadResult<T> = { outcome: "found"; object: T } | { outcome: "absent" };
 
 /**
- * What became of a write.
+ * The outcome of a write.
  *
- * - `ok`: applied; the object as stored.
- * - `conflict`: not applied, the object is not what was read (409, whatever its text says).
- * - `exists`: a create found one of that name (409 AlreadyExists).
- * - `gone`: not applied, there is no such object (404, 410).
- * - `refused`: not applied, and never will be as it stands (400, 401, 403, 413, 422 …).
- * - `unavailable`: surely not applied, and may be tried again as it stands: no connection, or 429. The client itself
- *   never sends a write twice. `retryAfterMs` is what the server asked for.
- * - `unknown`: may or may not have been applied (time-out, reset, 5xx, an answer that cannot be read). Read again
- *   before acting.
+ * - `ok`: applied; includes the stored object.
+ * - `conflict`: not applied, because the object changed since it was read (409, regardless of the message).
+ * - `exists`: not created, because the name is taken (409 AlreadyExists).
+ * - `gone`: not applied, because the object does not exist (404, 410).
+ * - `refused`: not applied, and not retryable unchanged (400, 401, 403, 413, 422 …).
+ * - `unavailable`: definitely not applied, and retryable unchanged (no connection, or 429). The client does not retry
+ *   it. `retryAfterMs` is the delay that the server requested.
+ * - `unknown`: possibly applied (timeout, reset, 5xx, unparsable response). Read again before acting.
  */
 export type WriteResult<T> =
   | { outcome: "ok"; object: T }
@@ -60,7 +59,7 @@ export type WriteResult<T> =
   | { outcome: "unavailable"; message: string; retryAfterMs?: number | undefined }
   | { outcome: "unknown"; message: string };
 
-/** A body to write. Metadata of an update carries uid and resourceVersion of what was read. */
+/** An object to write. An update must carry the uid and resourceVersion that were read. */
 export type Draft<T extends KubeObject> = Omit<T, "metadata"> & {
   metadata: Pick<T["metadata"], "name"> & Partial<T["metadata"]>;
 };
@@ -68,7 +67,7 @@ export type Draft<T extends KubeObject> = Omit<T, "metadata"> & {
 export interface ListPage<T> {
   items: T[];
   resourceVersion: string;
-  /** Set while there is more. */
+  /** Set if there is another page. */
   continue?: string | undefined;
 }
 
@@ -81,13 +80,13 @@ export interface ListOptions {
 }
 
 export interface KubeClient {
-  /** Reads from etcd's quorum (no resourceVersion is sent): as fresh as it gets. */
+  /** A consistent read from etcd's quorum: no resourceVersion is sent. */
   get<T extends KubeObject>(kind: Kind<T>, ref: Ref, signal?: AbortSignal): Promise<ReadResult<T>>;
   list<T extends KubeObject>(kind: Kind<T>, options: ListOptions, signal?: AbortSignal): Promise<ListPage<T>>;
   create<T extends KubeObject>(kind: Kind<T>, draft: Draft<T>, signal?: AbortSignal): Promise<WriteResult<T>>;
-  /** PUT. Refuses, before anything is sent, a draft without metadata.uid or metadata.resourceVersion. */
+  /** PUT. A draft without metadata.uid or metadata.resourceVersion is rejected without being sent. */
   update<T extends KubeObject>(kind: Kind<T>, draft: Draft<T>, signal?: AbortSignal): Promise<WriteResult<T>>;
-  /** PUT of the status subresource, under the same rule. */
+  /** PUT of the status subresource, with the same preconditions as `update`. */
   updateStatus<T extends KubeObject>(
     kind: Kind<T>,
     draft: Draft<T>,
@@ -123,7 +122,7 @@ export interface HttpRequest {
   path: string;
   body?: string | undefined;
   contentType?: string | undefined;
-  /** For counting only. */
+  /** Used only for metrics. */
   verb: string;
   resource: string;
 }
@@ -134,23 +133,23 @@ export interface HttpAnswer {
   body: string;
 }
 
-/** A watch: whole lines as they come. They end, or throw a TransportError, with the connection. */
+/** A watch response. `lines` ends when the connection closes, or throws a TransportError if it breaks. */
 export interface WatchAnswer {
   status: number;
   headers: Record<string, string>;
-  /** The whole body where the status is not 200; there are no lines then. */
+  /** The response body if the status is not 200, in which case `lines` is empty. */
   body?: string | undefined;
   lines: AsyncIterable<string>;
 }
 
 /**
- * One way to the API server. `request` and `open` reject with a TransportError when there is no whole answer: its
- * `sent` is false only if the request surely never left.
+ * Sends requests to the API server. `request` and `open` reject with a TransportError if there is no complete response.
+ * Its `sent` is false only if the request was definitely not sent.
  */
 export interface Transport {
-  /** For messages: where the server and the user are named, as "file F, context C". */
+  /** Origin of the configuration, for error messages: "file F, context C". */
   readonly source?: string | undefined;
   request(request: HttpRequest, signal?: AbortSignal): Promise<HttpAnswer>;
-  /** Opens a watch on a connection of its own, which `signal` ends. */
+  /** Opens a watch on a dedicated connection. Aborting `signal` closes it. */
   open(request: HttpRequest, signal: AbortSignal): Promise<WatchAnswer>;
 }

@@ -25,7 +25,7 @@ const world = (reconcile: Reconcile, concurrency = 1) => {
   return { clock, queue, lines, seconds, metrics };
 };
 
-/** A reconcile whose runs end when the test says so. */
+/** A reconcile function whose runs finish when the test calls `end`. */
 const gated = () => {
   const started: string[] = [];
   const ends: ((error?: Error) => void)[] = [];
@@ -71,7 +71,7 @@ describe("the work queue", () => {
     expect(queue.size()).toBe(0);
   });
 
-  it("keeps its order and its bound", async () => {
+  it("runs keys in order within the concurrency limit", async () => {
     const { started, reconcile, end } = gated();
     const { queue } = world(reconcile, 2);
     for (const key of ["a", "b", "c", "d"]) queue.add(key);
@@ -84,7 +84,7 @@ describe("the work queue", () => {
     expect(started).toEqual(["a", "b", "c", "d"]);
   });
 
-  it("repeats what fails, later each time up to a ceiling, and forgets the failures of what succeeds", async () => {
+  it("retries with capped exponential backoff and resets it after a success", async () => {
     const { started, reconcile, end } = gated();
     const { queue, clock, lines } = world(reconcile);
     queue.add("a");
@@ -110,7 +110,7 @@ describe("the work queue", () => {
     expect(lines[8]).toContain('"failures":1');
   });
 
-  it("runs a failing key at once when it is added: there is news", async () => {
+  it("skips the backoff when a failing key is added again", async () => {
     const { started, reconcile, end } = gated();
     const { queue } = world(reconcile);
     queue.add("a");
@@ -121,7 +121,7 @@ describe("the work queue", () => {
     expect(started).toEqual(["a", "a"]);
   });
 
-  it("runs again after the time that a run asked for, and tells how long runs took", async () => {
+  it("honors requeueAfterMs and records run durations", async () => {
     let runs = 0;
     const { queue, clock, seconds } = world(async () => {
       runs++;
@@ -149,7 +149,7 @@ describe("the work queue", () => {
     expect(at).toEqual([200]);
   });
 
-  it("drains: drops what has not begun, waits for what has, aborts it with the signal", async () => {
+  it("drains by dropping queued keys and waiting for running ones until aborted", async () => {
     let aborted = false;
     const seen: string[] = [];
     const { queue, clock } = world(async (key, signal) => {
@@ -179,8 +179,8 @@ describe("the work queue", () => {
   });
 });
 
-describe("back-off", () => {
-  it("stays between half and whole of a doubling delay with a ceiling", () => {
+describe("backoff", () => {
+  it("stays between 50% and 100% of a capped exponential delay", () => {
     const limits = { baseMs: 250, ceilingMs: 60_000 };
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 5000 }), fc.integer(), (failures, seed) => {
@@ -193,7 +193,7 @@ describe("back-off", () => {
   });
 });
 
-describe("whatever is added, whatever runs do", () => {
+describe("with random adds and reconcile outcomes", () => {
   const key = fc.constantFrom("a", "b", "c", "d");
   const ms = fc.integer({ min: 0, max: 3000 });
   const command = fc.oneof(
@@ -206,7 +206,7 @@ describe("whatever is added, whatever runs do", () => {
     end: fc.constantFrom("done", "done", "failed", "requeue"),
   });
 
-  it("a key never runs twice at a time, the bound holds, no add is lost, and nothing is kept in the end", async () => {
+  it("never runs a key concurrently, exceeds the concurrency limit, loses an add or leaks state", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(command, { maxLength: 40 }),

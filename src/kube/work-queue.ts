@@ -1,15 +1,15 @@
 /**
- * A keyed work queue: what changed is remembered once, by its key, and reconciled until it succeeds.
+ * A work queue that deduplicates by key and retries each key until it reconciles successfully.
  *
  * | key is | add | its timer fires | run succeeds | run fails |
  * | --- | --- | --- | --- | --- |
  * | unknown | waiting | – | – | – |
  * | waiting | waiting | waiting | – | – |
- * | running | runs once more | runs once more | unknown, or delayed | delayed (back-off) |
+ * | running | runs once more | runs once more | unknown, or delayed | delayed (backoff) |
  * | delayed | waiting | waiting | – | – |
  *
- * A key never runs twice at a time, and keys start in the order in which they were added. Nothing of a key is kept
- * once it is unknown.
+ * A key never runs concurrently with itself, and keys start in the order they were added. No state is kept for an
+ * unknown key.
  */
 import { after, elapsed, type MonoTime } from "../core/time.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
@@ -17,7 +17,7 @@ import type { Metrics } from "../runtime/metrics.ts";
 import { errorOf } from "../core/message.ts";
 import { backoffMs } from "./backoff.ts";
 
-/** What a run wants next: nothing, or to run again after a while. */
+/** The result of a successful run, with an optional requeue delay. */
 export interface Reconciled {
   requeueAfterMs?: number | undefined;
 }
@@ -25,16 +25,13 @@ export interface Reconciled {
 export type Reconcile = (key: string, signal: AbortSignal) => Promise<Reconciled>;
 
 export interface Queue {
-  /** Runs `key` soon; once, however often it is added before it runs. */
+  /** Queues `key`. Repeated adds before it starts result in one run. */
   add(key: string): void;
-  /** As `add`, not before `ms` have passed. Of several the earliest counts. */
+  /** Queues `key` after `ms`. If it is already scheduled, the earlier time wins. */
   addAfter(key: string, ms: number): void;
-  /**
-   * Takes nothing more, drops what has not begun, and resolves when every run has ended. The runs' signal is aborted
-   * together with `signal`.
-   */
+  /** Stops accepting keys, drops queued ones, and resolves when all runs have ended. Aborting `signal` aborts the runs. */
   drain(signal: AbortSignal): Promise<void>;
-  /** Keys that anything is kept of. */
+  /** Number of tracked keys. */
   size(): number;
 }
 
@@ -44,7 +41,7 @@ export interface QueueOptions extends RuntimeDeps {
   metrics?: Pick<Metrics, "queues"> | undefined;
   reconcile: Reconcile;
   concurrency: number;
-  /** Observes the seconds of every run. */
+  /** Records the duration of each run. */
   duration?: { observe(seconds: number): void } | undefined;
   backoff?: { baseMs: number; ceilingMs: number } | undefined;
 }
@@ -53,7 +50,7 @@ const defaultBackoff = { baseMs: 250, ceilingMs: 60_000 };
 
 interface QueuedKey {
   running: boolean;
-  /** Added while it ran. */
+  /** The key was added again while running. */
   again: boolean;
   failures: number;
   timer: { due: MonoTime; cancel: () => void } | undefined;
@@ -111,7 +108,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
     entry.timer = { due, cancel };
   };
 
-  /** Runs begin after the caller is done, so that a burst of adds is one run. */
+  /** Defers runs to a microtask, so that a burst of adds results in one run. */
   const planStart = (): void => {
     if (startPlanned) return;
     startPlanned = true;
@@ -131,7 +128,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
     });
   };
 
-  /** Runs `key`, and plans what follows from it. */
+  /** Reconciles `key` and schedules any requeue or retry. */
   const runOnce = async (key: string, entry: QueuedKey): Promise<void> => {
     entry.running = true;
     const start = clock.mono();
@@ -147,7 +144,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
         const retryMs = Math.round(backoffMs(entry.failures, backoff, random));
         log.warn(
           { queue: name, resource: key, failures: entry.failures, retryMs, error: errorOf(error) },
-          "reconcile failed, will be repeated",
+          "reconcile failed, will retry",
         );
         addAfter(key, retryMs);
       }

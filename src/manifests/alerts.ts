@@ -36,7 +36,7 @@ const refused = (window: string): string =>
     .map((why) => `sum ${by()} (rate(fenceline_${why}_rejections_total[${window}]))`)
     .join(" + ");
 
-/** Resources whose boundary is not in order, by reason: each replica counts all of them. */
+/** Resources with an unguarded boundary, by reason. Uses `max` because every replica reports all resources. */
 const unguarded = (reason: string): string =>
   `max ${by("reason")} (fenceline_unmet_conditions{type="BoundaryGuarded",reason${reason}}) > 0`;
 
@@ -110,10 +110,9 @@ const alerts = {
 
 export type AlertName = keyof typeof alerts;
 
-/** What there is to fire, with the checks that find why. */
 export const alertList = Object.entries(alerts) as [AlertName, Alert][];
 
-/** Rules as Prometheus reads them from a file, and a PrometheusRule has them in its spec. */
+/** The Prometheus rule file, which is also the spec of the PrometheusRule. */
 export const alertRules = (): string => {
   const rules = alertList.map(([alert, { summary, severity, expr, for: time, checks }]) => ({
     alert,
@@ -123,7 +122,7 @@ export const alertRules = (): string => {
     annotations: {
       summary,
       doctor: checks.join(", "),
-      // The chart makes a link of it by its value `runbookUrl`.
+      // The chart turns this into a link if `runbookUrl` is set.
       runbook: `kubectl fence runbook ${alert}`,
     },
   }));
@@ -133,7 +132,7 @@ export const alertRules = (): string => {
 export const runbookIndex = (): string =>
   [
     "# Runbook",
-    "One page for each [alert](../operations/monitoring.md#alerts): what it means, whom it hurts, how to find the cause, and what to do. `kubectl fence runbook` prints it, by the name of the alert or by a code of `doctor` that a condition or an event begins with.",
+    "One page for each [alert](../operations/monitoring.md#alerts): its meaning, impact, diagnosis and fix. `kubectl fence runbook` prints a page, given the alert name or the `doctor` code at the start of a condition or event message.",
     [
       "| alert | fires when | after | severity | [doctor](../reference/doctor.md) |",
       "| --- | --- | --- | --- | --- |",

@@ -32,11 +32,11 @@ const quantiles = (metric: string): Record<string, string> =>
     ]),
   );
 
-/** So many in a minute: most of this is rare. */
+/** Rates are per minute because most of these events are rare. */
 const perMinute = (series: string, by = ""): string =>
   `60 * sum${by} (rate(fenceline_${series}[$__rate_interval]))`;
 
-/** Values of the label that did not occur are left out. */
+/** Omits label values with a zero rate. */
 const perMinuteBy = (label: string, series: string): Record<string, string> => ({
   [`{{${label}}}`]: `${perMinute(series, ` by (${label})`)} > 0`,
 });
@@ -81,7 +81,7 @@ const panels: readonly Panel[] = [
       "Resources with a false condition, by reason; empty when healthy. `fenceline doctor` names them.",
     unit: "short",
     queries: {
-      // `Ready` repeats what the others say.
+      // Excludes the `Ready` reasons that duplicate other conditions.
       "{{reason}}":
         'max by (reason) (fenceline_unmet_conditions{reason!~"NoBoundary|LeaseNotBound|BoundaryNotGuarded|TokensNotConsistent"}) > 0',
     },

@@ -1,4 +1,4 @@
-/** The definition of a custom resource, out of its schemas. */
+/** Builds a CustomResourceDefinition from zod schemas. */
 import { z } from "zod";
 import { type Definition, rules } from "../api/crd.ts";
 import { group, version } from "../api/names.ts";
@@ -6,7 +6,7 @@ import { group, version } from "../api/names.ts";
 /** A JSON object as it is written to YAML. */
 export type JsonSchema = { [key: string]: unknown };
 
-/** Structural schemas know neither closed objects beside properties, nor names of properties, nor bounds of 2^53. */
+/** Converts to a structural schema, which cannot have closed objects, `propertyNames` or bounds of 2^53. */
 const openApi = (schema: z.ZodType): JsonSchema => {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, {
     target: "openapi-3.0",
@@ -52,7 +52,7 @@ export const customResourceDefinition = (definition: Definition) => ({
             description: definition.description,
             ...(definition.spec.safeParse(undefined).success ? {} : { required: ["spec"] }),
             properties: {
-              apiVersion: { type: "string", description: `Version of this shape: ${group}/${version}.` },
+              apiVersion: { type: "string", description: `API version: ${group}/${version}.` },
               kind: { type: "string", description: `Always ${definition.kind}.` },
               metadata: { type: "object" },
               spec: openApi(definition.spec),

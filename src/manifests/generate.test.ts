@@ -25,14 +25,14 @@ interface Schema {
 
 const forbidden = ["oneOf", "anyOf", "allOf", "not", "propertyNames", "$ref", "nullable"];
 
-/** What the API server's structural schemas ask for, and no number without a width. */
+/** Whether a schema is structural and declares the width of an integer. */
 const structural = (schema: Schema): boolean =>
   schema.type !== undefined &&
   forbidden.every((key) => !(key in schema)) &&
   (schema.properties === undefined || schema.additionalProperties === undefined) &&
   (schema.type !== "integer" || schema.format === "int32" || schema.format === "int64");
 
-/** Does the description give bounds and default? kubectl explain shows nothing else. */
+/** Whether the description states the bounds and default, which kubectl explain does not otherwise show. */
 const toldInWords = ({ description = "", minimum, maximum, maxItems, ...schema }: Schema): boolean =>
   [minimum, maximum, maxItems].every((bound) => bound === undefined || description.includes(String(bound))) &&
   (schema.default === undefined || typeof schema.default === "object" || /default/i.test(description));
@@ -44,7 +44,7 @@ const definitions = [...generated()]
     return [path, crd.spec.versions[0].schema.openAPIV3Schema];
   });
 
-/** Every schema below this one, by its path. */
+/** Lists a schema and all nested schemas with their paths. */
 const walk = (schema: Schema, path: string): [string, Schema][] => [
   [path, schema],
   ...Object.entries(schema.properties ?? {}).flatMap(([name, child]) => walk(child, `${path}.${name}`)),
@@ -52,12 +52,12 @@ const walk = (schema: Schema, path: string): [string, Schema][] => [
   ...(typeof schema.additionalProperties === "object" ? walk(schema.additionalProperties, `${path}.*`) : []),
 ];
 
-describe("files", () => {
-  test("are those of the repository", async () => {
+describe("generated files", () => {
+  test("match the committed files", async () => {
     expect(await outdated(fileURLToPath(new URL("../..", import.meta.url)))).toEqual([]);
   });
 
-  test("that differ or are missing are named", async () => {
+  test("are reported if they differ or are missing", async () => {
     const root = await mkdtemp(join(tmpdir(), "fenceline-generate-"));
     try {
       expect(await outdated(root)).toEqual([...generated().keys()]);
@@ -70,7 +70,7 @@ describe("files", () => {
     }
   });
 
-  test("are the same each time", () => {
+  test("are deterministic", () => {
     expect(generated()).toEqual(generated());
   });
 });
@@ -89,7 +89,7 @@ describe.each(definitions)("%s", (_, root) => {
     expect(walk(root, "").filter(([, schema]) => !structural(schema))).toEqual([]);
   });
 
-  test("says in its words what it says in its bounds", () => {
+  test("states bounds and defaults in spec descriptions", () => {
     const silent = walk(root, "")
       .filter(([path]) => path.startsWith(".spec") && !path.endsWith("[]"))
       .filter(([, schema]) => !toldInWords(schema));
@@ -99,8 +99,8 @@ describe.each(definitions)("%s", (_, root) => {
 
 const metadata = { name: "orders", namespace: "shop", uid: "u", resourceVersion: "1" };
 
-describe("what the server sends", () => {
-  test("is read with defaults, and without what is not known", () => {
+describe("parsing API server objects", () => {
+  test("applies defaults and drops unknown fields", () => {
     const object = parseFencedResource({ metadata, spec: { more: 1 }, status: { more: 1 } });
     expect(object.spec).toEqual({
       suspend: false,
@@ -111,12 +111,12 @@ describe("what the server sends", () => {
     expect(object.status).toEqual({});
   });
 
-  test("a default that is not told still fits", () => {
+  test("the default renew interval is valid for the default lease duration", () => {
     const { lease } = parseFencedResource({ metadata, spec: {} }).spec;
     expect(timingProblem({ ...lease, renewIntervalSeconds: 5 })).toBeUndefined();
   });
 
-  test("a status of another time is left out, a spec is not", () => {
+  test("drops an invalid status but rejects an invalid spec", () => {
     expect(
       parseFencedResource({ metadata, spec: {}, status: { guarantee: "Absolute" } }).status,
     ).toBeUndefined();
@@ -126,7 +126,7 @@ describe("what the server sends", () => {
   });
 
   test.each([{ ceiling: 64 }, { ceiling: "064" }, { ceiling: undefined }, { uid: "" }])(
-    "a sequence with %j is not believed",
+    "rejects a sequence with %j",
     (change) => {
       const status = { base: "0", ceiling: "64", uid: "u", issuer: "a", ...change };
       expect(() => parseFencedSequence({ metadata, spec: { resource: "shop/orders" }, status })).toThrow(

@@ -1,8 +1,8 @@
 /**
- * Writes what is generated from the schemas: `crds/`, `deploy/policies/`, `deploy/webhook/`, `docs/reference/`, parts of
- * the chart and the runbook, and the picture of a task's states.
+ * Generates `crds/`, `deploy/policies/`, `deploy/webhook/`, reference pages, parts of the chart and the runbook, and
+ * the task state diagram.
  *
- * With `--check` it writes nothing, names each file that differs, and exits 1 if there is one.
+ * With `--check` it writes nothing, lists outdated files, and exits 1 if there are any.
  */
 import { readFileSync } from "node:fs";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
@@ -20,7 +20,7 @@ const guide = readFileSync(new URL("../../docs/guides/tasks.md", import.meta.url
 
 const page = (text: string): string => `<!-- ${notice} -->\n\n${text}\n`;
 
-/** Every generated file: its path from the root of the checkout, and its whole text. */
+/** The content of every generated file, by repository-relative path. */
 export const generated = (): Map<string, string> =>
   new Map([
     ...definitionFiles(),
@@ -34,7 +34,7 @@ export const generated = (): Map<string, string> =>
     ["docs/reference/doctor.md", page(checksPage())],
   ]);
 
-/** Paths of the files below `root` that are not what they should be. */
+/** Paths of the generated files under `root` that are missing or outdated. */
 export const outdated = async (root: string): Promise<string[]> => {
   const differing: string[] = [];
   for (const [path, text] of generated()) {

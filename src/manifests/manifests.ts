@@ -1,4 +1,4 @@
-/** Definitions and admission policies as YAML, made from the schemas: what `crds/` and `deploy/policies/` hold. */
+/** Generates the YAML in `crds/` and `deploy/policies/`. */
 import { Document } from "yaml";
 import { type Definition } from "../api/crd.ts";
 import { customResourceDefinition, type JsonSchema } from "./definition.ts";
@@ -22,14 +22,14 @@ export const yaml = (objects: readonly JsonSchema[]): string =>
     .map((object) => new Document(object, { aliasDuplicateObjects: false }).toString({ lineWidth: 0 }))
     .join("---\n")}`;
 
-/** Each file's path from the root of the checkout, and its whole text. */
+/** The repository-relative path and content of each CRD file. */
 export const definitionFiles = (): [string, string][] =>
   definitions.map((definition) => [
     `crds/${group}_${definition.plural}.yaml`,
     yaml([customResourceDefinition(definition)]),
   ]);
 
-/** As {@link definitionFiles}. */
+/** The repository-relative path and content of each policy file. */
 export const policyFiles = (): [string, string][] =>
   policies({ systemNamespace, accounts: [systemAccount], agentRepository: imageRepository }).map(
     ({ name, objects }) => [`deploy/policies/${name}.yaml`, yaml(objects)],

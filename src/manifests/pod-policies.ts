@@ -1,6 +1,6 @@
 /**
- * Rules for pods that opt in. One refuses what would run unguarded. The others warn at `kubectl apply`, because what a
- * webhook says of a controller's pod reaches nobody.
+ * Admission policies for opted-in pods. One rejects pods that would run without an agent. The others warn at `kubectl
+ * apply`, because users do not see webhook responses for pods that a controller creates.
  */
 import {
   agentArgs,
@@ -37,7 +37,7 @@ const annotation = (object: "object" | "oldObject"): string =>
   `${object}.metadata.?annotations[?key].orValue('')`;
 const port = (path: string): string => `string(${path}) == '${probePort}'`;
 
-/** An opted-in pod is made with our agent or not at all, and stays what it is. */
+/** Requires the agent in every opted-in pod, and makes the pod's Fenceline settings immutable. */
 export const podPolicy = (repository: string): Policy => {
   const untouched = "oldObject != null || variables.inject != 'true'";
   // A mirror replaces or prefixes the registry and keeps the path. The chart substitutes the repository, so CEL splits it.
@@ -56,7 +56,7 @@ export const podPolicy = (repository: string): Policy => {
   return {
     name: "pods",
     comment:
-      "A pod that asks for Fenceline never runs without its agent, whether the webhook is away, ignored or deleted; and what it asked for stays as it was.",
+      "Rejects opted-in pods that have no agent, even if the webhook is unavailable, ignored or deleted, and makes their Fenceline settings immutable.",
     rules: [{ group: "", version: "v1", resources: ["pods"], operations: ["CREATE", "UPDATE"] }],
     // Matches if either the old or the new object carries the label, so that it can be neither added nor removed.
     objectSelector: { matchExpressions: [{ key: injectLabel, operator: "Exists" }] },
@@ -75,7 +75,7 @@ export const podPolicy = (repository: string): Policy => {
       },
       {
         expression: either(untouched, "size(variables.agents) == 1"),
-        message: `this pod asks for Fenceline (label ${injectLabel}) and got no agent: the webhook ${webhookName} is not there, is ignored, or does not serve this namespace`,
+        message: `this pod opts in to Fenceline (label ${injectLabel}) but has no agent: the webhook ${webhookName} is missing, is ignored, or does not serve this namespace`,
         reason: "Forbidden",
       },
       {
@@ -84,18 +84,18 @@ export const podPolicy = (repository: string): Policy => {
         reason: "Forbidden",
       },
       {
-        // An image is what may change in a pod, also by accident: `kubectl set image pod/worker *=app:2`.
+        // Pod images are mutable and can be changed by accident: `kubectl set image pod/worker *=app:2`.
         expression: either(
           "oldObject == null",
           "variables.inject != 'true'",
           `variables.agents.all(c, ${hasOurImage} || oldObject.spec.?initContainers.orValue([]).exists(o, o.name == c.name && o.image == c.image))`,
         ),
-        message: `the container ${agentContainer} keeps an image of ${repository}: name the containers that get another one`,
+        message: `the container ${agentContainer} must keep an image of ${repository}: change only the images of other containers`,
         reason: "Forbidden",
       },
       {
         expression: either("oldObject == null", `${label("object")} == ${label("oldObject")}`),
-        message: `the label ${injectLabel} of a pod stays as it is: make a new pod`,
+        message: `the label ${injectLabel} of a pod is immutable: create a new pod`,
         reason: "Invalid",
       },
       {
@@ -103,7 +103,7 @@ export const podPolicy = (repository: string): Policy => {
           "oldObject == null",
           `${label("object", taskLabel)} == ${label("oldObject", taskLabel)}`,
         ),
-        message: `the label ${taskLabel} of a pod stays as it is: its agent has read it. Make a new pod`,
+        message: `the label ${taskLabel} of a pod is immutable because its agent has read it: create a new pod`,
         reason: "Invalid",
       },
       {
@@ -111,25 +111,25 @@ export const podPolicy = (repository: string): Policy => {
           "oldObject == null",
           `${notes}.all(key, ${annotation("object")} == ${annotation("oldObject")})`,
         ),
-        message: `the annotations ${group}/… of a pod stay as they are: its agent has read them. Make a new pod`,
+        message: `the annotations ${group}/… of a pod are immutable because its agent has read them: create a new pod`,
         reason: "Invalid",
       },
     ],
   };
 };
 
-/** CEL: an annotation of the pod template as text, `otherwise` where it is missing. */
+/** CEL: the value of a pod template annotation, or `otherwise` if it is missing. */
 const note = (key: string, otherwise = ""): string =>
   `variables.template.?metadata.?annotations[?${cel(key)}].orValue(${cel(otherwise)})`;
 const names = (key: string): string =>
   `${note(key)}.split(',').map(name, name.trim()).filter(name, name != '')`;
 
-const refused = "its pods will be refused";
+const refused = "its pods will be rejected";
 
-/** Of an annotation that may be left out; `fine` is a value that is. */
+/** Validates an optional annotation. `fine` is a valid value to substitute when it is missing. */
 const noted = (key: string, fine: string, rule: (text: string) => string, say: string): Validation => ({
   expression: rule(note(key, fine)),
-  message: `${refused}: ${key} of the pod template is not understood: ${say}`,
+  message: `${refused}: ${key} of the pod template is invalid: ${say}`,
 });
 const oneOf = (key: string, words: readonly [string, ...string[]]): Validation =>
   noted(key, words[0], (text) => `${text} in ${list(words)}`, `give ${words.join(" or ")}`);
@@ -158,7 +158,7 @@ const isWindows = either(
   "variables.template.spec.?nodeSelector[?'kubernetes.io/os'].orValue('') == 'windows'",
 );
 
-/** Stands for a label that was forgotten: no label has this value. */
+/** Sentinel for a missing opt-in label. It is not a valid label value. */
 const forgotten = cel("-");
 
 /** CEL: container `c` has no liveness probe, or one that the agent can forward. */
@@ -172,7 +172,7 @@ const stopsOnLoss = either(
 const common: Validation[] = [
   {
     expression: `variables.inject != ${forgotten}`,
-    message: `its pods run without a token: what is said of ${group} counts only with the label ${injectLabel}: "true" on the pod template`,
+    message: `its pods run without a token: ${group} settings apply only with the label ${injectLabel}: "true" on the pod template`,
   },
   {
     expression: `variables.inject in ['true', ${forgotten}]`,
@@ -180,18 +180,18 @@ const common: Validation[] = [
   },
   {
     expression: "size(variables.resources) > 0",
-    message: `its pods ask for Fenceline and will be refused: name the resources in the annotation ${podAnnotations.resources} of the pod template`,
+    message: `${refused}: name the resources in the annotation ${podAnnotations.resources} of the pod template`,
   },
   {
     expression: both(
       `size(variables.resources) <= ${resourcesMax}`,
       `variables.resources.all(name, ${shaped("name", subdomain)})`,
     ),
-    message: `${refused}: ${podAnnotations.resources} of the pod template is not understood: give 1 to ${resourcesMax} names of FencedResources, comma-separated`,
+    message: `${refused}: ${podAnnotations.resources} of the pod template is invalid: give 1 to ${resourcesMax} names of FencedResources, comma-separated`,
   },
   {
     expression: `variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith(${cel(`${group}/`)}) || key in ${notes})`,
-    message: `${refused}: an annotation ${group}/… of the pod template is not known, is it misspelt?`,
+    message: `${refused}: an annotation ${group}/… of the pod template is unknown: check its spelling`,
   },
   {
     expression: `${names(podAnnotations.gateway)}.all(name, name in variables.resources)`,
@@ -214,7 +214,7 @@ const common: Validation[] = [
   ),
   {
     expression: either(`${note(podAnnotations.waitTimeout)} == ''`, "variables.wait == 'Block'"),
-    message: `${refused}: ${podAnnotations.waitTimeout} goes with ${podAnnotations.wait}: Block: remove one of them`,
+    message: `${refused}: ${podAnnotations.waitTimeout} requires ${podAnnotations.wait}: Block: remove one of them`,
   },
   {
     expression: either(
@@ -224,7 +224,7 @@ const common: Validation[] = [
         "variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))",
       ),
     ),
-    message: `${refused}: ${podAnnotations.containers} of the pod template names a container that is not there, or none: correct it, or remove it`,
+    message: `${refused}: ${podAnnotations.containers} of the pod template is empty or names an unknown container: correct it, or remove it`,
   },
   {
     expression: either(
@@ -235,7 +235,7 @@ const common: Validation[] = [
         "variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')",
       ),
     ),
-    message: `${refused}: ${podAnnotations.wait}: Skip holds back the command of each container: name it in each, and set restartPolicy to Never`,
+    message: `${refused}: ${podAnnotations.wait}: Skip wraps the command of each container: set command in each, and set restartPolicy to Never`,
   },
   {
     expression: either(
@@ -246,11 +246,11 @@ const common: Validation[] = [
         "variables.wait != 'Start'",
       ),
     ),
-    message: `${refused}: the label ${taskLabel} of the pod template names a FencedTask, and goes with the one resource of the task and another ${podAnnotations.wait} than Start`,
+    message: `${refused}: the label ${taskLabel} of the pod template must name a FencedTask, and requires exactly the task's resource and a ${podAnnotations.wait} other than Start`,
   },
   {
     expression: `${label("object", taskLabel)} in ['', variables.task]`,
-    message: `its pods are no attempts at the FencedTask that its own label ${taskLabel} names: put the label on the pod template`,
+    message: `its pods are not attempts of the FencedTask that its own label ${taskLabel} names: put the label on the pod template`,
   },
   quantity(podAnnotations.agentCpu, shapes.cpu, "m", agentBounds.cpu, cpuMessage),
   quantity(podAnnotations.agentMemory, shapes.memory, "Mi", agentBounds.memory, memoryMessage),
@@ -284,7 +284,7 @@ const ofJobs = (job: string): Validation[] => [
   {
     expression: `${job}.?podReplacementPolicy.orValue('') == 'Failed'`,
     message:
-      "a replacement would start, and wait, while the old pod is still ending: set podReplacementPolicy to Failed",
+      "a replacement would start, and wait, while the old pod is still terminating: set podReplacementPolicy to Failed",
   },
   {
     expression: "variables.template.spec.?restartPolicy.orValue('') == 'Never'",
@@ -302,7 +302,7 @@ const rollout: Validation = {
     "object.spec.strategy.?type.orValue('') == 'Recreate'",
     `has(object.spec.strategy.rollingUpdate) && has(${surge}) && string(${surge}) in ['0', '0%']`,
   ),
-  message: `its rollout will not end: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or ${podAnnotations.wait} to Start`,
+  message: `its rollout will deadlock: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or ${podAnnotations.wait} to Start`,
 };
 
 const warning = (apiGroup: string, plural: string, template: string, more: readonly Validation[]): Policy => {
@@ -314,16 +314,16 @@ const warning = (apiGroup: string, plural: string, template: string, more: reado
   const asked = `${template}.?metadata.?labels[?${cel(injectLabel)}].orValue(${named} ? ${forgotten} : 'false')`;
   return {
     name: `warn-${plural}`,
-    comment: `Warns whoever applies ${plural} of which the pods ask for Fenceline and would not do what is hoped for.`,
+    comment: `Warns about ${plural} whose pod template has invalid or ineffective Fenceline settings.`,
     rules: [{ group: apiGroup, version: "v1", resources: [plural], operations: ["CREATE", "UPDATE"] }],
     matchConditions: [
       {
         name: "asks",
-        // Whatever is not a plain no is meant as a yes.
+        // Any value other than "false" is treated as an intent to opt in.
         expression: `${asked} != 'false'`,
       },
       {
-        // Controllers read no warnings.
+        // Skip built-in controllers, which ignore warnings.
         name: "person",
         expression: "!request.userInfo.username.startsWith('system:serviceaccount:kube-system:')",
       },
@@ -345,7 +345,7 @@ const warning = (apiGroup: string, plural: string, template: string, more: reado
   };
 };
 
-/** One for each kind that makes pods, as the rules of one kind do not fit another. */
+/** One policy per workload kind, because their rules differ. */
 export const warningPolicies = (): Policy[] => [
   warning("batch", "jobs", "object.spec.template", ofJobs("object.spec")),
   warning(

@@ -1,10 +1,9 @@
 /**
- * Who may write what: ValidatingAdmissionPolicies, evaluated by the API server itself.
+ * ValidatingAdmissionPolicies that restrict writes to Fenceline's objects.
  *
- * They are a second line. The first is that each of our writes is conditional on what was read; these refuse what
- * others, or our own mistakes, would do to the record. An expression that fails refuses everybody, so each one must
- * hold for every operation that reaches it: in a deletion `object` is null, in deletecollection there is no
- * `request.name`, and a field that may be missing is asked for with `has` or `?`.
+ * Conditional writes are the primary protection. These policies additionally reject corruption by other clients or by
+ * bugs in Fenceline. An expression that errors denies every request, so each must handle all operations that it
+ * matches: `object` is null in a delete, deletecollection has no `request.name`, and optional fields need `has` or `?`.
  */
 import { backupAnnotation } from "../api/backup.ts";
 import { type JsonSchema } from "./definition.ts";
@@ -23,16 +22,16 @@ import { boundarySections } from "../api/boundary-spec.ts";
 import { secretChecks } from "./secret-checks.ts";
 import { tokenPattern } from "../api/text.ts";
 
-/** Where Fenceline runs, and as whom. */
+/** Installation-specific inputs of the policies. */
 export interface PolicyOptions {
   systemNamespace: string;
   /** Names of the service accounts that write Leases, sequences and status. */
   accounts: readonly string[];
-  /** The image that agents are started from, without tag and digest. */
+  /** Repository of the agent image, without tag or digest. */
   agentRepository: string;
 }
 
-/** A raise beyond this would burn a noticeable part of the range. */
+/** 2^32: a larger floor increase uses up a noticeable part of the token range. */
 const largeRaise = "4294967296";
 
 /** 2^62: a floor above this leaves less than half of the range. */
@@ -45,31 +44,31 @@ const leases = (operations: string[]) => [
 
 const ownKinds = (resources: string[], operations: string[]) => [{ group, version, resources, operations }];
 
-/** CEL: the resource that a Lease is labelled with, "" where it is not. */
+/** CEL: a Lease's resource label, or "" if it is missing. */
 const label = (object: "object" | "oldObject") =>
   `${object}.metadata.?labels[?${cel(resourceLabel)}].orValue('')`;
 
 const holder = (object: "object" | "oldObject") => `${object}.?spec.?holderIdentity.orValue('')`;
 
-/** CEL: a variable is empty or a token's text. */
+/** CEL: the variable is empty or a valid token. */
 const wellFormed = (variable: string) =>
   `variables.${variable} == '' || variables.${variable}.matches(${cel(tokenPattern)}) && (size(variables.${variable}) < 19 || variables.${variable} <= '9223372036854775807')`;
 
-/** The Leases of resources: who writes them, and what is never written. */
+/** Restricts who writes the Leases of resources, and enforces their invariants. */
 const leasePolicy = (ours: string): Policy => {
   const { token, ceiling, creditUid, resource } = leaseAnnotations;
   return {
     name: "leases",
     comment:
-      "Leases of fenced resources are written by Fenceline alone, made empty, and never go back to a lower token. Anyone with the right may delete them: that costs a gap in the tokens and nothing else.",
+      "Only Fenceline writes the Leases of fenced resources. They are created empty and their token never decreases. Deleting one is allowed and only leaves a gap in the tokens.",
     rules: leases(["CREATE", "UPDATE"]),
     // Matches if either the old or the new object carries the label, so that it can be neither added nor removed.
     objectSelector: { matchExpressions: [{ key: resourceLabel, operator: "Exists" }] },
     variables: [
       { name: "ours", expression: ours },
       {
-        // The garbage collector takes its finalizer off, a storage migration writes back what it read. Neither changes
-        // anything that counts, and a Lease that is being deleted counts as absent.
+        // Allow the garbage collector to remove its finalizer and a storage migration to rewrite the object. Neither
+        // changes protocol state, and a terminating Lease counts as absent.
         name: "harmless",
         expression: both(
           "oldObject != null",
@@ -92,8 +91,8 @@ const leasePolicy = (ours: string): Policy => {
     validations: [
       {
         expression: "variables.ours || variables.harmless",
-        messageExpression: `'Leases with the label ${resourceLabel} are written by Fenceline alone: take the resource away with "fenceline release ' + object.metadata.namespace + '/' + ${note("object", resource)} + ' --force --reason ..."'`,
-        message: `Leases with the label ${resourceLabel} are written by Fenceline alone: take the resource away with "fenceline release --force"`,
+        messageExpression: `'Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release ' + object.metadata.namespace + '/' + ${note("object", resource)} + ' --force --reason ..."'`,
+        message: `Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release --force"`,
         reason: "Forbidden",
       },
       {
@@ -104,41 +103,40 @@ const leasePolicy = (ours: string): Policy => {
       {
         expression: `variables.fenced || ${holder("object")} == '' && variables.token == ''`,
         message:
-          "a Lease of a fenced resource starts without a holder and without a token: make it empty, then acquire",
+          "a Lease of a fenced resource starts without a holder and without a token: create it empty, then acquire",
         reason: "Invalid",
       },
       {
         expression: `oldObject == null || variables.fenced || ${holder("oldObject")} == ''`,
-        message: "a Lease that somebody holds is not taken over: wait until it is free, or delete it",
+        message: "a Lease that has a holder cannot be adopted: wait until it is free, or delete it",
         reason: "Invalid",
       },
       {
         expression: `${label("object")} != '' && (!variables.fenced || ${label("object")} == ${label("oldObject")})`,
-        message: `the label ${resourceLabel} stays as it is: delete the Lease instead`,
+        message: `the label ${resourceLabel} is immutable: delete the Lease instead`,
         reason: "Invalid",
       },
       {
         expression: `!variables.credited || ${note("object", creditUid)} == ${note("oldObject", creditUid)}`,
-        message: `${creditUid} stays as it is: it says that the tokens beside it are this Lease's own`,
+        message: `${creditUid} is immutable: it binds the reserved token range to this Lease`,
         reason: "Invalid",
       },
       {
         // The leading zero makes a missing token 0 and changes no other.
         expression:
           "!variables.credited || !variables.wellFormed || int('0' + variables.token) >= int('0' + variables.oldToken)",
-        messageExpression: `'${token} may not fall from ' + variables.oldToken + ' to ' + (variables.token == '' ? 'nothing' : variables.token) + ': tokens never go back'`,
-        message: `${token} may not fall: tokens never go back`,
+        messageExpression: `'${token} cannot decrease from ' + variables.oldToken + ' to ' + (variables.token == '' ? 'nothing' : variables.token) + ': tokens must keep increasing'`,
+        message: `${token} cannot decrease: tokens must keep increasing`,
         reason: "Invalid",
       },
     ],
   };
 };
 
-/** What our own accounts may do to Leases at large. */
+/** Prevents Fenceline's accounts from writing unrelated Leases. */
 const ownLeasePolicy = (ours: string, { systemNamespace }: PolicyOptions): Policy => ({
   name: "own-leases",
-  comment:
-    "Fenceline's own accounts write no Lease but those of fenced resources and the one by which a leader is elected.",
+  comment: "Fenceline's accounts write only the Leases of fenced resources and the leader election Lease.",
   rules: leases(["CREATE", "UPDATE"]),
   matchConditions: [{ name: "ours", expression: ours }],
   validations: [
@@ -152,13 +150,13 @@ const ownLeasePolicy = (ours: string, { systemNamespace }: PolicyOptions): Polic
 
 const statusPolicy = (ours: string): Policy => ({
   name: "status",
-  comment: "What was seen is written by Fenceline alone.",
+  comment: "Only Fenceline writes the status of its custom resources.",
   rules: ownKinds(["fencedresources/status", "fencedsequences/status", "fencedtasks/status"], ["UPDATE"]),
   variables: [{ name: "ours", expression: ours }],
   validations: [
     {
       expression: "variables.ours",
-      message: "status is written by Fenceline alone: change spec instead",
+      message: "status is written only by Fenceline: change spec instead",
       reason: "Forbidden",
     },
   ],
@@ -167,7 +165,7 @@ const statusPolicy = (ours: string): Policy => ({
 const copyPolicy = (): Policy => ({
   name: "sequence-copies",
   comment:
-    "What was written for another sequence, as in a backup put back, is not passed off as this one's own.",
+    "Rejects a status that was written for another FencedSequence, such as one restored from a backup.",
   rules: ownKinds(["fencedsequences/status"], ["UPDATE"]),
   validations: [
     {
@@ -181,7 +179,7 @@ const copyPolicy = (): Policy => ({
 const sequencePolicy = (ours: string): Policy => ({
   name: "sequences",
   comment:
-    "Sequences are made by Fenceline alone. Deleting one lets tokens go back, so it takes a confirmation, from ourselves too.",
+    "Only Fenceline creates sequences. Deleting one can make tokens decrease, so it requires confirmation, even from Fenceline.",
   rules: ownKinds(["fencedsequences"], ["CREATE", "DELETE"]),
   variables: [
     { name: "ours", expression: ours },
@@ -190,7 +188,7 @@ const sequencePolicy = (ours: string): Policy => ({
   validations: [
     {
       expression: "oldObject != null || variables.ours",
-      message: "sequences are made by Fenceline alone: make a FencedResource instead",
+      message: "sequences are created only by Fenceline: create a FencedResource instead",
       reason: "Forbidden",
     },
     {
@@ -201,8 +199,8 @@ const sequencePolicy = (ours: string): Policy => ({
     },
     {
       expression: `oldObject == null || ${note("oldObject", confirmDelete)} == variables.resource`,
-      messageExpression: `'tokens of ' + variables.resource + ' may go back without this sequence. If that is wanted: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' ${confirmDelete}=' + variables.resource`,
-      message: `tokens may go back without this sequence: set the annotation ${confirmDelete} to spec.resource first`,
+      messageExpression: `'tokens of ' + variables.resource + ' may be reissued without this sequence. To confirm: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' ${confirmDelete}=' + variables.resource`,
+      message: `tokens may be reissued without this sequence: set the annotation ${confirmDelete} to spec.resource first`,
       reason: "Forbidden",
     },
   ],
@@ -211,7 +209,7 @@ const sequencePolicy = (ours: string): Policy => ({
 /** What deleting each CRD puts at risk. */
 const definitionRisks = {
   [`fencedresources.${group}`]: "deleting this CRD deletes every FencedResource and ends all leases",
-  [`fencedsequences.${group}`]: "tokens of every resource may go back without their sequences",
+  [`fencedsequences.${group}`]: "tokens of every resource may be reissued without their sequences",
   [`fencedtasks.${group}`]: "deleting this CRD deletes every FencedTask with its result and checkpoint",
 };
 
@@ -234,7 +232,7 @@ const definitionPolicy = (): Policy => ({
   ],
   validations: Object.entries(definitionRisks).map(([name, risk]) => ({
     expression: `oldObject.metadata.name != ${cel(name)} || ${note("oldObject", confirmDelete)} == ${cel(name)}`,
-    message: `${risk}. If that is wanted: kubectl annotate crd ${name} ${confirmDelete}=${name}`,
+    message: `${risk}. To confirm: kubectl annotate crd ${name} ${confirmDelete}=${name}`,
     reason: "Forbidden",
   })),
 });
@@ -242,7 +240,7 @@ const definitionPolicy = (): Policy => ({
 const resourcePolicy = (): Policy => ({
   name: "resources",
   comment:
-    "A FencedResource lends nobody more than he has: whoever names a Secret must be allowed to read it, and a large jump of the floor takes the verb force.",
+    "Prevents privilege escalation: referencing a Secret requires permission to read it, and a large increase of the token floor requires the verb force.",
   rules: ownKinds(["fencedresources"], ["CREATE", "UPDATE"]),
   variables: [
     {
@@ -254,7 +252,7 @@ const resourcePolicy = (): Policy => ({
     ...secretChecks(boundarySections),
     {
       expression: `int(object.spec.tokens.floor) - variables.oldFloor <= ${largeRaise} || authorizer.group(${cel(group)}).resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()`,
-      messageExpression: `'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'`,
+      messageExpression: `'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' skips more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' lacks'`,
       message: "raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource",
       reason: "Forbidden",
     },
@@ -310,22 +308,22 @@ const ownObjectPolicy = (ours: string): Policy => ({
 const taskPolicy = (): Policy => ({
   name: "tasks",
   comment:
-    "A FencedTask lends nobody more than he has: Fenceline makes its Jobs, so whoever says what they run must be allowed to create Jobs there.",
+    "Prevents privilege escalation: Fenceline creates a task's Jobs, so setting jobTemplate requires permission to create Jobs in the namespace.",
   rules: ownKinds(["fencedtasks"], ["CREATE", "UPDATE"]),
   validations: [
     {
       expression: `!has(object.spec.jobTemplate) || oldObject != null && has(oldObject.spec.jobTemplate) && object.spec.jobTemplate == oldObject.spec.jobTemplate || authorizer.group('batch').resource('jobs').namespace(object.metadata.namespace).check('create').allowed()`,
-      messageExpression: `request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', so he may not say in spec.jobTemplate what they run: ask for the right to create them'`,
-      message: "whoever sets spec.jobTemplate must be allowed to create Jobs in its namespace",
+      messageExpression: `request.userInfo.username + ' may not create Jobs in ' + object.metadata.namespace + ', which setting spec.jobTemplate requires: request create permission on Jobs'`,
+      message: "setting spec.jobTemplate requires permission to create Jobs in the namespace",
       reason: "Forbidden",
     },
   ],
 });
 
-/** What our own accounts may do to Jobs at large. */
+/** Prevents Fenceline's accounts from writing unrelated Jobs. */
 const ownJobPolicy = (ours: string): Policy => ({
   name: "own-jobs",
-  comment: "Fenceline's own accounts make Jobs for FencedTasks, and change none but those of a task.",
+  comment: "Fenceline's accounts create, change and delete only the Jobs of FencedTasks.",
   rules: [{ group: "batch", version: "v1", resources: ["jobs"], operations: ["CREATE", "UPDATE", "DELETE"] }],
   matchConditions: [{ name: "ours", expression: ours }],
   validations: [
@@ -337,7 +335,7 @@ const ownJobPolicy = (ours: string): Policy => ({
     },
     {
       expression: `object == null || object.metadata.?labels[?${cel(taskLabel)}].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))`,
-      message: `Fenceline makes Jobs that belong to a FencedTask, and changes only Jobs with the label ${taskLabel}`,
+      message: `Fenceline creates only Jobs that belong to a FencedTask, and changes only Jobs with the label ${taskLabel}`,
       reason: "Forbidden",
     },
   ],

@@ -1,4 +1,4 @@
-/** A ValidatingAdmissionPolicy in short, and how it becomes a manifest. */
+/** A compact form of a ValidatingAdmissionPolicy, and its conversion to manifests. */
 import { type JsonSchema } from "./definition.ts";
 import { group } from "../api/names.ts";
 
@@ -16,30 +16,30 @@ export interface Validation {
 
 export interface Policy {
   name: string;
-  /** For the reader of the manifest. */
+  /** Becomes the `kubernetes.io/description` annotation. */
   comment: string;
   rules: { group: string; version: string; resources: string[]; operations: string[] }[];
   objectSelector?: JsonSchema;
   matchConditions?: NamedBinding[];
   variables?: NamedBinding[];
   validations: Validation[];
-  /** What a refusal does. Left out: the write is refused. A warning lets it through, and so does a rule that fails. */
+  /** Default: deny. `Warn` admits the request, even if an expression errors. */
   action?: "Warn";
 }
 
 /** Text as a CEL literal. */
 export const cel = (text: string): string => `'${text.replaceAll("\\", "\\\\").replaceAll("'", "\\'")}'`;
 
-/** CEL: one annotation as text, "" where it is missing. */
+/** CEL: an annotation's value, or "" if it is missing. */
 export const note = (object: "object" | "oldObject", key: string): string =>
   `${object}.metadata.?annotations[?${cel(key)}].orValue('')`;
 
-/** CEL: the same field of both objects, or missing in both. */
+/** CEL: the field is equal in the old and new object, or missing in both. */
 export const same = (path: string): string => `object.${path} == oldObject.${path}`;
 
 export const both = (...parts: string[]): string => parts.join(" && ");
 
-/** The policy and its binding, as objects of the API. */
+/** Builds the policy and its binding. */
 export const manifest = (policy: Policy): JsonSchema[] => {
   const metadata = {
     name: `${policy.name}.${group}`,

@@ -1,4 +1,4 @@
-/** The reference pages, written from the schemas themselves. */
+/** Generates the reference pages from the schemas. */
 import { eventMeaning } from "./event-meaning.ts";
 import { z } from "zod";
 import { checkList } from "../api/checks.ts";
@@ -9,7 +9,7 @@ import { conditionReasons, type EventReason, eventTypes } from "../api/names.ts"
 import { problemSchema, problems } from "../api/problem.ts";
 import * as tasks from "../api/task-http.ts";
 
-/** What a JSON schema says of one field, as far as a reference page shows it. */
+/** The JSON Schema keywords that reference pages show. */
 interface Field {
   type?: string;
   nullable?: boolean;
@@ -87,7 +87,7 @@ const kindSection = (definition: Definition): string => {
     `## ${definition.kind}`,
     `${definition.description} ${definition.scope === "Cluster" ? "Cluster-scoped" : "Namespaced"}; short name \`${definition.shortNames.join("`, `")}\`, category \`fenceline\`.`,
     table(fieldHead, [...rows(spec ?? {}, "spec"), ...rows(status ?? {}, "status")]),
-    "Refused, with the message that is shown, beside bounds and unknown values:",
+    "Validation rules, in addition to ranges and allowed values:",
     table(["Where", "Message"], refusals({ ...schema, properties: schema.properties ?? {} }, "")),
     `\`kubectl get ${definition.shortNames.join("`, `")}\` prints:`,
     table(
@@ -102,16 +102,16 @@ const kindSection = (definition: Definition): string => {
   ].join("\n\n");
 };
 
-/** The page on our kinds, their conditions and their events. */
+/** The reference page for CRDs, conditions and events. */
 export const customResourcesPage = (definitions: readonly Definition[]): string =>
   [
     "# Custom resources",
-    "Group `fenceline.dev`, version `v1alpha1`. Tokens, marks, ceilings and floors are decimal strings, so that no reader rounds them. Durations are whole seconds.",
+    "Group `fenceline.dev`, version `v1alpha1`. Tokens, high-water marks, ceilings and floors are decimal strings, so that no reader rounds them. Durations are whole seconds.",
     ...definitions.map(kindSection),
     "## Conditions",
     "[What each reason means, and what to do](../operations/monitoring.md#conditions).",
     table(
-      ["Condition", "Reasons (the first is the one of True)"],
+      ["Condition", "Reasons (the first applies when True)"],
       Object.entries(conditionReasons).map(([type, reasons]) => [
         `\`${type}\``,
         reasons.map((reason) => `\`${reason}\``).join(", "),
@@ -152,26 +152,26 @@ const calls: Call[] = [
   {
     title: "Acquire",
     line: `POST ${base}/acquire`,
-    needs: "the verb `acquire`; repeating one: the identity that made the attempt",
+    needs: "the verb `acquire`; a retry requires the identity that started the attempt",
     request: http.acquireRequest,
     answer: http.acquireAnswer,
   },
   {
     title: "Renew",
     line: `POST ${base}/renew`,
-    needs: "the identity that made the attempt",
+    needs: "the identity that started the attempt",
     request: http.renewRequest,
     answer: http.renewAnswer,
   },
   {
     title: "Release",
     line: `POST ${base}/release`,
-    needs: "the identity that made the attempt",
+    needs: "the identity that started the attempt",
     request: http.releaseRequest,
     answer: http.releaseAnswer,
   },
   {
-    title: "Take away",
+    title: "Force release",
     line: `POST ${base}/force-release`,
     needs: "the verb `force`",
     request: http.forceReleaseRequest,
@@ -181,7 +181,7 @@ const calls: Call[] = [
   {
     title: "Several renewals",
     line: `POST ${http.paths.renewals}`,
-    needs: "for each one, the identity that made the attempt",
+    needs: "for each renewal, the identity that started the attempt",
     request: http.renewalsRequest,
     answer: http.renewalsAnswer,
   },
@@ -195,14 +195,14 @@ const calls: Call[] = [
   {
     title: "Checkpoint",
     line: `POST ${task}/checkpoint`,
-    needs: "the identity that began the attempt",
+    needs: "the identity that started the attempt",
     request: tasks.checkpointRequest,
     answer: tasks.checkpointAnswer,
   },
   {
     title: "End an attempt",
     line: `POST ${task}/end`,
-    needs: "the identity that began the attempt",
+    needs: "the identity that started the attempt",
     request: tasks.endRequest,
     answer: tasks.taskAnswer,
   },
@@ -225,9 +225,9 @@ const callSection = (call: Call): string =>
   [
     `## ${call.title}`,
     `\`${call.line}\``,
-    `Needs ${call.needs}.`,
+    `Requires ${call.needs}.`,
     ...(call.request === undefined ? [] : ["Request:", body(call.request)]),
-    "Answer 200:",
+    "Response 200:",
     body(call.answer),
   ].join("\n\n");
 
@@ -235,7 +235,7 @@ const callSection = (call: Call): string =>
 export const httpApiPage = (): string =>
   [
     "# HTTP API of the coordinator",
-    "HTTPS, port 8443, JSON. Bearer token with audience `fenceline`; verbs are checked on `fencedresources.fenceline.dev/<name>`. Tokens are decimal strings, durations milliseconds. Unknown fields of a request are refused.",
+    "HTTPS, port 8443, JSON. Bearer token with audience `fenceline`; verbs are checked on `fencedresources.fenceline.dev/<name>`. Tokens are decimal strings, durations milliseconds. Unknown fields in a request are rejected.",
     ...calls.map(callSection),
     "## Errors",
     "`application/problem+json` (RFC 9457):",
@@ -253,13 +253,13 @@ const asked = {
   database: "with `--database-url-file`",
 } as const;
 
-/** The page on what `fenceline doctor` looks at. */
+/** The reference page for the checks of `fenceline doctor`. */
 export const checksPage = (): string =>
   [
     "# Checks of fenceline doctor",
-    "[How to read them, and how to accept a finding](../operations/monitoring.md#doctor).",
+    "[How to read the results, and how to accept a finding](../operations/monitoring.md#doctor).",
     table(
-      ["Code", "About", "Well when", "Reads", "Asked", "Conditions and events that begin with it"],
+      ["Code", "Group", "Passes when", "Reads", "Runs", "Conditions and events with this code"],
       checkList.map(([code, { group, title, reads, when, conditions = [], events = [] }]) => [
         `\`${code}\``,
         group,

@@ -1,4 +1,4 @@
-/** The states of a FencedTask as a picture, drawn from what src/core/task.ts answers to each message in each state. */
+/** Generates the FencedTask state diagram by applying each message to each state with src/core/task.ts. */
 import {
   hasEnded,
   newTask,
@@ -53,7 +53,7 @@ const messages: readonly [label: string, message: TaskMessage][] = [
   ["reconcile", decided({ action: "reconcile", outcome: "Succeeded" })],
   ["reconcile", decided({ action: "reconcile", outcome: "Failed" })],
 ];
-/** Of a task that has ended. */
+/** The message that restarts a finished task. */
 const anew = ["the next Job of a CronJob", begun(2n, { newRun: true })] as const;
 
 const step = (task: Task, message: TaskMessage): Task => {
@@ -61,7 +61,7 @@ const step = (task: Task, message: TaskMessage): Task => {
   return answer.outcome === "changed" ? answer.task : task;
 };
 
-/** What leads to each state. */
+/** A message sequence that reaches each state. */
 const ways: Record<TaskState, TaskMessage[]> = {
   Pending: [],
   Leased: [begun(1n)],
@@ -71,10 +71,10 @@ const ways: Record<TaskState, TaskMessage[]> = {
   NeedsReconciliation: [begun(1n), ended("Unknown")],
 };
 
-/** Arrows that leave a state, with all that leads along each. */
+/** The transitions out of a state, each labeled with its triggers. */
 const arrowsFrom = (state: TaskState): string[] => {
   const task = ways[state].reduce(step, newTask);
-  if (task.state !== state) throw new Error(`the way to ${state} leads to ${task.state}`);
+  if (task.state !== state) throw new Error(`the message sequence for ${state} ends in ${task.state}`);
   const labels = new Map<TaskState, Set<string>>();
   for (const [label, message] of hasEnded(task) ? [...messages, anew] : messages) {
     const next = step(task, message).state;
@@ -83,7 +83,7 @@ const arrowsFrom = (state: TaskState): string[] => {
   return [...labels].map(([next, why]) => `--> ${next}: ${[...why].join(", ")}`);
 };
 
-/** In Mermaid. What leads away from an attempt does so whether its work has started or not, and is drawn once. */
+/** The Mermaid diagram. Transitions shared by Leased and Running are drawn once. */
 export const taskStatesPicture = (): string => {
   const [leased, running] = [arrowsFrom("Leased"), arrowsFrom("Running")];
   const both = leased.filter((arrow) => running.includes(arrow));

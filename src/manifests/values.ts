@@ -118,7 +118,9 @@ export const chartValues = z.strictObject({
     .strictObject({
       ipFamilyPolicy: z
         .enum(["", "SingleStack", "PreferDualStack", "RequireDualStack"])
-        .describe("Of both Services: `SingleStack` (if empty), `PreferDualStack` or `RequireDualStack`."),
+        .describe(
+          "IP family policy of both Services: `SingleStack` (if empty), `PreferDualStack` or `RequireDualStack`.",
+        ),
       ipFamilies: z
         .array(z.enum(["IPv4", "IPv6"]))
         .max(2)

@@ -1,10 +1,10 @@
-/** How the API server asks us about pods. */
+/** The MutatingWebhookConfiguration for agent injection. */
 import { type JsonSchema } from "./definition.ts";
 import { injectLabel, injectPath, webhookName } from "../api/injection.ts";
 
 /**
- * Only pods with our label are ever sent, and none of kube-system or of our own namespace: nothing that the webhook
- * itself needs can wait for it. `service` is asked on port 8443; its authorities are written into `caBundle` later.
+ * Matches only labeled pods outside kube-system and Fenceline's namespace, so the webhook cannot block its own
+ * dependencies. `service` is called on port 8443. `caBundle` is filled in after installation.
  */
 export const injectionWebhook = (options: { systemNamespace: string; service: string }): JsonSchema => ({
   apiVersion: "admissionregistration.k8s.io/v1",
@@ -16,7 +16,7 @@ export const injectionWebhook = (options: { systemNamespace: string; service: st
       admissionReviewVersions: ["v1"],
       sideEffects: "NoneOnDryRun",
       failurePolicy: "Fail",
-      // Another webhook may put something before the agent, or add a container that needs our mount.
+      // Another webhook may insert a container before the agent, or add one that needs our mount.
       reinvocationPolicy: "IfNeeded",
       matchPolicy: "Equivalent",
       timeoutSeconds: 5,

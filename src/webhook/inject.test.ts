@@ -189,7 +189,7 @@ describe("annotations", () => {
   test.each<[Record<string, string>, string]>([
     [{ resources: "" }, "fenceline.dev/resources: 0 resources: give 1 to 8 names, comma-separated"],
     [{ resources: "a,b,c,d,e,f,g,h,i" }, "9 resources: give 1 to 8 names"],
-    [{ resources: "Orders" }, "Orders is no name of a resource"],
+    [{ resources: "Orders" }, "Orders is not a valid resource name"],
     [{ "on-loss": "Ignore" }, "fenceline.dev/on-loss is Ignore: give Terminate or Report"],
     [{ wait: "Later" }, "fenceline.dev/wait is Later: give Block or Fail or Start or Skip"],
     [{ "wait-timeout": "0" }, "give whole seconds from 1 to 604800"],

@@ -226,7 +226,7 @@ test("rejects a paused worker", async () => {
       JSON.stringify({ kubeconfig: { file: kubeconfig }, certificate: { secret: "fenceline-tls" } }),
     );
     await expect(fenceline("controller", "--config", join(folder, "config.yaml"))).rejects.toThrow(
-      "API server https://127.0.0.1:1: nothing listens there",
+      "API server https://127.0.0.1:1: connection refused (ECONNREFUSED)",
     );
   });
 

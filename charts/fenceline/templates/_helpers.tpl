@@ -2,7 +2,7 @@
 {{ .Values.image.repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end }}
 {{- end }}
 
-{{- /* Not empty where the platform gives every pod its user. */}}
+{{- /* Non-empty on OpenShift, which assigns user IDs to pods. */}}
 {{- define "fenceline.openshift" -}}
 {{- if or .Values.openshift (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}true{{ end }}
 {{- end }}
@@ -55,7 +55,7 @@ so that enabling it needs no new certificate.
 {{ append $names "localhost" | toJson }}
 {{- end }}
 
-{{- /* What all our pods have in common, and their one container. */}}
+{{- /* Pod and container settings shared by the controller and the gateway. */}}
 {{- define "fenceline.pod" -}}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets: {{- toYaml . | nindent 2 }}

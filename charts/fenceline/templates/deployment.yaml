@@ -11,7 +11,7 @@ spec:
     # A surge pod could not be scheduled while the old one holds the host port.
     rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
     {{- else }}
-    # A new replica serves before an old one leaves.
+    # A new replica must be ready before an old one terminates.
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
     {{- end }}
   selector:

@@ -11,14 +11,12 @@ export const gatewaySpec = z
         error: "give http:// or https://, a host, and at most a path",
       })
       .describe(
-        "Address of the service behind the gateway: http or https, a host, at most a path; up to 2048 characters. Must be allowed by the installation.",
+        "Base URL of the upstream service: http or https, a host and an optional path; up to 2048 characters. Must be allowed by the installation.",
       ),
     idempotency: z
       .enum(["Required", "Optional"])
       .default("Required")
-      .describe(
-        "Must each request that changes something carry an Idempotency-Key? Required (default) or Optional.",
-      ),
+      .describe("Whether mutating requests need an Idempotency-Key: Required (default) or Optional."),
     profile: z
       .string()
       .max(63)
@@ -31,7 +29,7 @@ export const gatewaySpec = z
       .boolean()
       .default(false)
       .describe(
-        "true: the service does nothing twice for one key, so the same key may be sent again after an unknown outcome. Default false: nothing is sent again by itself.",
+        "Whether the upstream deduplicates by idempotency key, so that a request with an unknown outcome can be resent. Default false: requests are never resent automatically.",
       ),
     rejectedStatuses: z.array(int32(300, 599)).max(64).default([]).meta({
       description:
@@ -53,7 +51,7 @@ export const gatewaySpec = z
       ),
     requestLimitKiB: int32(1, 65_536)
       .default(1024)
-      .describe("Largest request body that changes something, in KiB: 1 to 65536, default 1024."),
+      .describe("Maximum body size of a mutating request, in KiB: 1 to 65536, default 1024."),
     bodyLimitKiB: int32(0, 1024)
       .default(64)
       .describe(
@@ -63,4 +61,4 @@ export const gatewaySpec = z
       .default(168)
       .describe("Hours for which finished effects are kept: 1 to 87600, default 168."),
   })
-  .describe("An HTTP service behind the gateway. Required with type Gateway, refused with every other.");
+  .describe("An HTTP service behind the gateway. Required with type Gateway, and not allowed otherwise.");

@@ -11,22 +11,22 @@ const identifier = z
 
 export const postgresqlSpec = z
   .object({
-    secretRef: secretRef("Login of the issuer: it may raise the mark and nothing else. Required."),
+    secretRef: secretRef(
+      "Credentials of the issuer role, which can only advance the high-water mark. Required.",
+    ),
     adminSecretRef: secretRef(
-      "Login of the tables' owner. Only with manage: true, and required then.",
+      "Credentials of the table owner. Required with manage: true, and not allowed otherwise.",
     ).optional(),
     manage: z
       .boolean()
       .default(false)
       .describe(
-        "true: the controller installs the guard; false (default): it only verifies the one that was installed by hand.",
+        "true: the controller installs the guard; false (default): it only verifies a manually installed guard.",
       ),
     mode: z
       .enum(["Hold", "Once"])
       .default("Hold")
-      .describe(
-        "Hold (default): a holder writes as often as it likes under its token; Once: one effect per token.",
-      ),
+      .describe("Hold (default) allows any number of writes per token. Once allows one effect per token."),
     tables: z
       .array(
         z.object({
@@ -36,13 +36,16 @@ export const postgresqlSpec = z
       )
       .min(1)
       .max(256)
-      .meta({ description: "Tables that refuse a stale token: 1 to 256.", ...listMap("schema", "name") }),
+      .meta({
+        description: "Tables that reject writes with a stale token: 1 to 256.",
+        ...listMap("schema", "name"),
+      }),
   })
   .meta({
-    description: "A PostgreSQL database. Required with type PostgreSQL, refused with every other.",
+    description: "A PostgreSQL database. Required with type PostgreSQL, and not allowed otherwise.",
     ...rules({
       rule: "self.manage == has(self.adminSecretRef)",
-      message: "goes with manage: true, and manage: true needs it: set both or neither",
+      message: "must be set if and only if manage is true: set both or neither",
       fieldPath: ".adminSecretRef",
     }),
   });

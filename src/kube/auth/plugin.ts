@@ -1,6 +1,6 @@
 /**
- * Credential plugins (`exec` of a kubeconfig's user), asked as kubectl asks them: with KUBERNETES_EXEC_INFO, the terminal
- * where there is one, and their words to the person on stderr as they come. What they gave is kept until it expires.
+ * Runs kubeconfig `exec` credential plugins as kubectl does: with KUBERNETES_EXEC_INFO, the terminal if there is one,
+ * and inherited stderr. Credentials are cached until they expire.
  */
 import { spawn } from "node:child_process";
 import { isatty } from "node:tty";
@@ -19,35 +19,38 @@ export interface PluginCredential {
 }
 
 export interface Plugin {
-  /** Asks once for all who ask at a time. Throws a KubeError `unauthorized`. */
+  /**
+   * Concurrent callers share one plugin run.
+   * @throws KubeError `unauthorized` if the plugin fails.
+   */
   credential(): Promise<PluginCredential>;
-  /** The server did not take it. */
+  /** Drops the cached credential after the server rejects it. */
   forget(): void;
 }
 
 export interface PluginOptions {
   exec: ExecPlugin;
-  /** `spec.cluster` of the ExecCredential that it is shown, if it wants to know. */
+  /** The ExecCredential's `spec.cluster`, for plugins with `provideClusterInfo`. */
   cluster: () => object;
-  /** As a message names the plugin. */
+  /** The plugin's kubeconfig field, for error messages. */
   field: string;
   env: Readonly<Record<string, string | undefined>>;
   clock: Clock;
 }
 
-/** A person may have to log in first; whoever needs longer than this does not answer at all. */
+/** Plugin timeout, long enough for an interactive login. */
 const longestMs = 600_000;
 
 export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions): Plugin => {
   const { apiVersion, command, args, interactiveMode = "IfAvailable", installHint } = exec;
   const refuse = (why: string, cause?: unknown) =>
-    new KubeError("unauthorized", `${field} gave no credentials: ${why}`, { cause });
+    new KubeError("unauthorized", `${field} returned no credentials: ${why}`, { cause });
 
-  /** What it prints. */
+  /** Runs the plugin and returns its stdout. */
   const run = (): Promise<string> => {
     const interactive = interactiveMode !== "Never" && isatty(0);
     if (interactiveMode === "Always" && !interactive)
-      throw refuse("it needs a terminal (interactiveMode: Always), and standard input is none");
+      throw refuse("it needs a terminal (interactiveMode: Always), and standard input is not a terminal");
     const info = {
       kind: "ExecCredential",
       apiVersion,
@@ -68,14 +71,11 @@ export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions):
       child.on("error", (error) => {
         const missing = "code" in error && error.code === "ENOENT";
         const hint = installHint === undefined ? "install it, or correct its name" : installHint;
-        reject(refuse(missing ? `there is no program ${command}: ${hint}` : error.message, error));
+        reject(refuse(missing ? `executable ${command} not found: ${hint}` : error.message, error));
       });
       child.on("close", (code, signal) => {
         if (code === 0) resolve(printed);
-        else
-          reject(
-            refuse(`${command} ended with ${signal ?? `exit code ${code}`}: see what it said on stderr`),
-          );
+        else reject(refuse(`${command} ended with ${signal ?? `exit code ${code}`}: see its stderr output`));
       });
     });
   };
@@ -89,12 +89,14 @@ export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions):
     }
     const parsed = execCredentialSchema.safeParse(value);
     if (!parsed.success) {
-      const where = parsed.error.issues[0]?.path.join(".") || "the whole";
+      const where = parsed.error.issues[0]?.path.join(".") || "the document";
       throw refuse(`${command} printed no ExecCredential: ${where} is missing or cannot be used`);
     }
     const { status } = parsed.data;
     if (parsed.data.apiVersion !== apiVersion)
-      throw refuse(`${command} answers in ${parsed.data.apiVersion}, and apiVersion is ${apiVersion}`);
+      throw refuse(
+        `${command} returned ${parsed.data.apiVersion}, but the configured apiVersion is ${apiVersion}`,
+      );
     const { token, clientCertificateData: cert, clientKeyData: key, expirationTimestamp: until } = status;
     if (token === undefined && cert === undefined && key === undefined)
       throw refuse(`${command} printed neither a token nor a certificate`);
@@ -118,7 +120,7 @@ export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions):
       const before = asked;
       const known = await (before ?? ask());
       if (known.expires === undefined || clock.wall() <= known.expires || before === undefined) return known;
-      // Who came first asks again for all.
+      // The first caller refreshes the credential, and the others share its result.
       return asked === before ? ask() : (asked ?? ask());
     },
     forget() {

@@ -46,7 +46,7 @@ export const validateCredential = (
   names: FieldNames,
 ): void => {
   if (/[^\t\x20-\x7e]/.test(Object.values(headers).join()))
-    throw badConfig(`${names.token} holds characters that no header can carry`);
+    throw badConfig(`${names.token} contains characters that are invalid in an HTTP header`);
   if (typeof ca === "string") parseCertificate(names.ca, ca);
   if (cert === undefined && key === undefined) return;
   if (cert === undefined)

@@ -152,7 +152,7 @@ describe("the HTTPS server", () => {
     expect(answer).toMatchObject({
       status: 503,
       headers: { "retry-after": "1" },
-      body: { code: "store_unavailable", detail: "the API server does not answer: nothing listens there" },
+      body: { code: "store_unavailable", detail: "the API server is unavailable: nothing listens there" },
     });
   });
 

@@ -80,7 +80,7 @@ it("an attempt needs acquire on the task's resource, a decision reconcile, and s
       "-p",
       '{"status":{"state":"Succeeded"}}',
     ),
-  ).rejects.toThrow("status is written by Fenceline alone");
+  ).rejects.toThrow("status is written only by Fenceline");
 });
 
 it("an attempt begins when the end of the one before is on record: all of the work may have been done", async () => {

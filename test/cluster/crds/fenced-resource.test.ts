@@ -98,17 +98,17 @@ describe("refused when it is made", () => {
     [
       "PostgreSQL without its section",
       { boundary: { type: "PostgreSQL" } },
-      "spec.boundary.postgresql: Invalid value: goes with type: PostgreSQL, which needs it: set both or neither",
+      "spec.boundary.postgresql: Invalid value: must be set if and only if type is PostgreSQL: set both or neither",
     ],
     [
       "a section that does not match the type",
       { boundary: { postgresql } },
-      "goes with type: PostgreSQL, which needs it: set both or neither",
+      "must be set if and only if type is PostgreSQL: set both or neither",
     ],
     [
       "a Gateway section with another type",
       { boundary: { gateway: { upstream: "https://example.com" } } },
-      "goes with type: Gateway, which needs it: set both or neither",
+      "must be set if and only if type is Gateway: set both or neither",
     ],
     [
       "a boundary that is not built",
@@ -118,12 +118,12 @@ describe("refused when it is made", () => {
     [
       "managing without the owner's login",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, manage: true } } },
-      "goes with manage: true, and manage: true needs it: set both or neither",
+      "must be set if and only if manage is true: set both or neither",
     ],
     [
       "the owner's login without managing",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, adminSecretRef: login } } },
-      "goes with manage: true, and manage: true needs it: set both or neither",
+      "must be set if and only if manage is true: set both or neither",
     ],
     [
       "no table",
@@ -167,7 +167,7 @@ describe("refused when it is made", () => {
 
   test.each(["9223372036854775808", "9999999999999999999"])("a floor of %s", async (floor) => {
     expect(await refusal(create({ tokens: { floor } }))).toContain(
-      "tokens end at 9223372036854775807: give a smaller one",
+      "must not exceed the maximum token, 9223372036854775807",
     );
   });
 });
@@ -177,7 +177,7 @@ describe("refused when it is changed", () => {
     await create({ tokens: { floor: "100" } });
     for (const floor of ["99", "9", "0"])
       expect(await refusal(patch({ tokens: { floor } }))).toContain(
-        `spec.tokens.floor: Invalid value: "${floor}": may only grow: give 100 or more, for tokens never go back`,
+        `spec.tokens.floor: Invalid value: "${floor}": cannot decrease: set it to 100 or more`,
       );
     await patch({ tokens: { floor: "1000" } });
     expect((await read()).spec.tokens.floor).toBe("1000");
@@ -185,7 +185,7 @@ describe("refused when it is changed", () => {
 
   test("a floor that is taken out, alone or with all of tokens", async () => {
     await create({ tokens: { floor: "100" } });
-    const message = "may only grow: give 100 or more, for tokens never go back";
+    const message = "cannot decrease: set it to 100 or more";
     expect(await refusal(patch({ tokens: { floor: null } }))).toContain(message);
     expect(await refusal(patch({ tokens: null }))).toContain(message);
   });
@@ -193,7 +193,7 @@ describe("refused when it is changed", () => {
   test("the store of tokens", async () => {
     await create({});
     expect(await refusal(patch({ tokens: { store: "PostgreSQL" } }))).toContain(
-      'spec.tokens.store: Invalid value: "PostgreSQL": cannot be changed: make a new FencedResource with the other store',
+      'spec.tokens.store: Invalid value: "PostgreSQL": cannot be changed: create a new FencedResource with the other store',
     );
   });
 
@@ -302,7 +302,7 @@ test.each(["FencedResource", "FencedSequence", "FencedTask"])(
 
 test("kubectl explain gives units, bounds and default", async () => {
   const text = await cluster.kubectl(["explain", "fr.spec.lease.durationSeconds"]);
-  expect(text.replaceAll(/\s+/g, " ")).toContain("Seconds for which a renewal holds: 3 to 3600, default 15.");
+  expect(text.replaceAll(/\s+/g, " ")).toContain("Lease duration in seconds: 3 to 3600, default 15.");
 });
 
 interface Schema {

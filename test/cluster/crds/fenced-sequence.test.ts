@@ -43,7 +43,7 @@ describe("the ceiling never falls", () => {
   ])("from %s to %s", async (from, to) => {
     await open(from);
     expect(await refusal(patch({ ceiling: to }))).toContain(
-      `status.ceiling: Invalid value: "${to}": may not fall from ${from} to ${to}: tokens above it may have been handed out`,
+      `status.ceiling: Invalid value: "${to}": cannot decrease from ${from} to ${to}: tokens above it may have been issued`,
     );
     expect((await read()).status?.ceiling).toBe(from);
   });
@@ -60,7 +60,7 @@ describe("the ceiling never falls", () => {
 
   test("nor vanishes: as a field, with the whole status, by null, by a body without it", async () => {
     await open("128");
-    const gone = "status.ceiling may not vanish: tokens up to it may have been handed out";
+    const gone = "status.ceiling cannot be removed: tokens up to it may have been issued";
     expect(await refusal(patch({ ceiling: null }))).toContain("status.ceiling: Required value");
     expect(await refusal(patch(null))).toContain(gone);
     expect(
@@ -125,7 +125,7 @@ test("spec stays as it is", async () => {
 test("a sealed sequence stands still until it is opened again", async () => {
   await open("64");
   await patch({ sealed: true });
-  expect(await refusal(patch({ ceiling: "128" }))).toContain("may not move while the sequence is sealed");
+  expect(await refusal(patch({ ceiling: "128" }))).toContain("cannot change while the sequence is sealed");
   await patch({ sealed: false, ceiling: "128" });
 });
 

@@ -93,7 +93,7 @@ test.each<[string, string, object, string]>([
 test("another resource is another task", async () => {
   await create("moves", { resource: "orders" });
   const patch = ["patch", "ft", "moves", "-n", ns, "--type=merge", "-p", '{"spec":{"resource":"others"}}'];
-  expect(await refusal(cluster.kubectl(patch))).toContain("make a new FencedTask for another resource");
+  expect(await refusal(cluster.kubectl(patch))).toContain("create a new FencedTask for another resource");
 });
 
 test("whoever says what its Jobs run must be allowed to create Jobs", async () => {

@@ -62,13 +62,13 @@ describe("a real API server that cannot be used is one line of error", () => {
       "wrong port",
       () => changed({ cluster: { server: "https://127.0.0.1:1" } }),
       "unreachable",
-      /nothing listens there: .*cluster\.server/,
+      /connection refused \(ECONNREFUSED\): .*cluster\.server/,
     ],
     [
       "HTTP instead of HTTPS",
       () => changed({ cluster: { server: cluster.server.replace("https", "http") }, user: {} }),
       "bad_config",
-      /write https in .*cluster\.server/,
+      /use https in .*cluster\.server/,
     ],
     [
       "HTTPS instead of HTTP",
@@ -80,7 +80,7 @@ describe("a real API server that cannot be used is one line of error", () => {
       "something that is no API server",
       async () => changed({ cluster: { server: `http://127.0.0.1:${await plainPort()}` }, user: {} }),
       "bad_answer",
-      /cannot be read/,
+      /cannot parse the response/,
     ],
   ])("%s", async (_name, config, code, line) => {
     await using connection = connect(await config(), { context: cluster.context });

@@ -57,7 +57,7 @@ const granted = async (token: string, holder = "pod:a/1") => {
   return read();
 };
 
-const ours = `Leases with the label ${resourceLabel} are written by Fenceline alone: take the resource away with "fenceline release`;
+const ours = `Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release`;
 
 describe("everybody else", () => {
   test("may not make one", async () => {
@@ -127,7 +127,7 @@ describe("everybody else", () => {
 describe("Fenceline itself", () => {
   test("make one only without holder and token", async () => {
     const empty =
-      "a Lease of a fenced resource starts without a holder and without a token: make it empty, then acquire";
+      "a Lease of a fenced resource starts without a holder and without a token: create it empty, then acquire";
     expect(await refusal(create(lease(ns, name, { holder: "pod:a/1" })))).toContain(empty);
     expect(await refusal(create(lease(ns, name, { notes: credit("x", "1") })))).toContain(empty);
     await create(lease(ns, name));
@@ -141,7 +141,7 @@ describe("Fenceline itself", () => {
   ])("never lower a token from %s to %s", async (from, to) => {
     const { metadata } = await granted(from);
     expect(await refusal(merge({ metadata: { annotations: credit(metadata.uid, to) } }))).toContain(
-      `${leaseAnnotations.token} may not fall from ${from} to ${to}: tokens never go back`,
+      `${leaseAnnotations.token} cannot decrease from ${from} to ${to}: tokens must keep increasing`,
     );
   });
 
@@ -153,16 +153,16 @@ describe("Fenceline itself", () => {
 
   test("never take the token out, nor all annotations", async () => {
     await granted("42");
-    const message = `${leaseAnnotations.token} may not fall from 42 to nothing: tokens never go back`;
+    const message = `${leaseAnnotations.token} cannot decrease from 42 to nothing: tokens must keep increasing`;
     expect(await refusal(merge({ metadata: { annotations: { [leaseAnnotations.token]: null } } }))).toContain(
       message,
     );
-    expect(await refusal(merge({ metadata: { annotations: null } }))).toContain("stays as it is");
+    expect(await refusal(merge({ metadata: { annotations: null } }))).toContain("is immutable");
   });
 
   test("never change whose credit it is", async () => {
     await granted("42");
-    const message = `${leaseAnnotations.creditUid} stays as it is`;
+    const message = `${leaseAnnotations.creditUid} is immutable`;
     expect(
       await refusal(merge({ metadata: { annotations: { [leaseAnnotations.creditUid]: "other" } } })),
     ).toContain(message);
@@ -173,7 +173,7 @@ describe("Fenceline itself", () => {
 
   test("never take the label off, nor change it", async () => {
     await granted("42");
-    const message = `the label ${resourceLabel} stays as it is: delete the Lease instead`;
+    const message = `the label ${resourceLabel} is immutable: delete the Lease instead`;
     // Two policies refuse this, and the API server tells of whichever it asked first.
     const outside = `Fenceline writes only Leases with the label ${resourceLabel}`;
     const taken = await refusal(merge({ metadata: { labels: null } }));
@@ -218,7 +218,7 @@ describe("Fenceline itself", () => {
       await refusal(
         merge({ metadata: { labels: { [resourceLabel]: name } }, spec: { holderIdentity: null } }),
       ),
-    ).toContain("a Lease that somebody holds is not taken over: wait until it is free, or delete it");
+    ).toContain("a Lease that has a holder cannot be adopted: wait until it is free, or delete it");
   });
 
   test("write no other Lease but the leader's", async () => {

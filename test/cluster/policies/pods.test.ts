@@ -40,14 +40,14 @@ describe("an opted-in pod", () => {
   test("is refused without one", async () => {
     await expect
       .poll(() => refusal(tried(optedIn())), { timeout: 20_000 })
-      .toContain("this pod asks for Fenceline (label fenceline.dev/inject) and got no agent");
+      .toContain("this pod opts in to Fenceline (label fenceline.dev/inject) but has no agent");
     const ordinary = injected((_, pod) => {
       pod.spec.containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])];
       pod.spec.initContainers = [];
       for (const each of pod.spec.containers) delete each.restartPolicy;
       delete pod.spec.containers[1]?.startupProbe;
     });
-    expect(await refusal(tried(ordinary))).toContain("got no agent");
+    expect(await refusal(tried(ordinary))).toContain("has no agent");
   });
 
   test.each<[string, (agent: TestContainer, pod: TestPod) => void]>([
@@ -87,20 +87,26 @@ describe("an opted-in pod", () => {
     await create({ ...optedIn(), metadata: { name: "plain" } });
     const change = (kind: "label" | "annotate", pod: string, text: string) =>
       cluster.kubectl([kind, "pod", pod, "-n", ns, "--overwrite", text]);
-    expect(await refusal(change("label", "worker", "fenceline.dev/inject-"))).toContain("stays as it is");
-    expect(await refusal(change("label", "worker", "fenceline.dev/inject=false"))).toContain(
-      "stays as it is",
+    expect(await refusal(change("label", "worker", "fenceline.dev/inject-"))).toContain(
+      "of a pod is immutable",
     );
-    expect(await refusal(change("label", "plain", "fenceline.dev/inject=true"))).toContain("stays as it is");
-    expect(await refusal(change("label", "worker", "fenceline.dev/task=import"))).toContain("stays as it is");
+    expect(await refusal(change("label", "worker", "fenceline.dev/inject=false"))).toContain(
+      "of a pod is immutable",
+    );
+    expect(await refusal(change("label", "plain", "fenceline.dev/inject=true"))).toContain(
+      "of a pod is immutable",
+    );
+    expect(await refusal(change("label", "worker", "fenceline.dev/task=import"))).toContain(
+      "of a pod is immutable",
+    );
     for (const text of [
       "fenceline.dev/resources=other",
       "fenceline.dev/on-loss=Report",
       "fenceline.dev/resources-",
     ])
-      expect(await refusal(change("annotate", "worker", text))).toContain("stay as they are");
+      expect(await refusal(change("annotate", "worker", text))).toContain("of a pod are immutable");
     const image = (text: string) => cluster.kubectl(["set", "image", "pod/worker", "-n", ns, text]);
-    expect(await refusal(image("*=app:2"))).toContain("the container fenceline-agent keeps an image of");
+    expect(await refusal(image("*=app:2"))).toContain("the container fenceline-agent must keep an image of");
     await image("app=app:2");
     await image(`fenceline-agent=${imageRepository}:2.0.0`);
     await change("label", "worker", "mine=1");
@@ -212,7 +218,7 @@ describe("whoever applies it is warned", () => {
     "%s: of pods that would be refused, and of probes that stay",
     async (kind) => {
       expect(await warned(kind, [{ resources: "" }])).toContain("name the resources in the annotation");
-      expect(await warned(kind, [own("on-los")])).toContain("is it misspelt?");
+      expect(await warned(kind, [own("on-los")])).toContain("check its spelling");
       expect(await warned(kind, [{}, {}, "yes"])).toContain('must be "true" or "false"');
       expect(await warned(kind, [own("on-los"), {}, "false"])).toBe("");
       expect(await warned(kind, [{}, probed])).toContain("a livenessProbe that the agent cannot forward");
@@ -260,7 +266,7 @@ describe("whoever applies it is warned", () => {
     [{}, { nodeSelector: { "kubernetes.io/os": "windows" } }],
   ])("of what the webhook would refuse: %j %j", async (notes, spec) => {
     expect(inject(optedIn(notes, spec), settings).outcome).toBe("refused");
-    expect(await warned("Job", [notes, spec ?? {}])).toContain("its pods will be refused");
+    expect(await warned("Job", [notes, spec ?? {}])).toContain("its pods will be rejected");
   });
 
   test("of nothing that the webhook takes", async () => {
@@ -295,9 +301,9 @@ describe("whoever applies it is warned", () => {
         return { template: labelled };
       };
       expect(await warned(kind, [], attempts(), [], { labels: task })).toBe("");
-      expect(await warned(kind, [], attempts({}, {}), [], { labels: task })).toContain("are no attempts at");
-      expect(await warned(kind, [], attempts({ resources: "a,b" }))).toContain("will be refused: the label");
-      expect(await warned(kind, [], attempts({ wait: "Start" }))).toContain("will be refused: the label");
+      expect(await warned(kind, [], attempts({}, {}), [], { labels: task })).toContain("are not attempts of");
+      expect(await warned(kind, [], attempts({ resources: "a,b" }))).toContain("will be rejected: the label");
+      expect(await warned(kind, [], attempts({ wait: "Start" }))).toContain("will be rejected: the label");
       expect(await warned(kind, [], attempts({}, { "fenceline.dev/task": "Import" }))).toContain("the label");
     },
   );
@@ -310,7 +316,7 @@ describe("whoever applies it is warned", () => {
   });
 
   test("Deployment: of a rollout that would not end", async () => {
-    const deadlock = "its rollout will not end";
+    const deadlock = "its rollout will deadlock";
     expect(await warned("Deployment", [], { strategy: undefined })).toContain(deadlock);
     expect(await warned("Deployment", [], rolling("25%"))).toContain(deadlock);
     expect(await warned("Deployment", [], rolling(0))).toBe("");

@@ -91,7 +91,7 @@ describe("whoever names a Secret must be allowed to get it", () => {
 const floor = (value: bigint) => ({ tokens: { floor: value.toString() } });
 
 const tooHigh = (value: bigint) =>
-  `raising spec.tokens.floor to ${value} burns more than 2^32 tokens: it needs the verb force on this FencedResource, which bob-of-${ns} has not`;
+  `raising spec.tokens.floor to ${value} skips more than 2^32 tokens: it needs the verb force on this FencedResource, which bob-of-${ns} lacks`;
 
 describe("a large jump of the floor needs the verb force", () => {
   const jump = 2n ** 32n;

@@ -35,7 +35,7 @@ const keeper = async (): Promise<string[]> => {
 
 test("made by Fenceline alone", async () => {
   expect(await refusal(create([]))).toContain(
-    "sequences are made by Fenceline alone: make a FencedResource instead",
+    "sequences are created only by Fenceline: create a FencedResource instead",
   );
   await create();
 });
@@ -46,7 +46,7 @@ describe("deleted", () => {
     const command = `kubectl annotate fencedsequence ${name} ${confirmDelete}=${resource}`;
     for (const as of [[], us])
       expect(await refusal(remove(as))).toContain(
-        `tokens of ${resource} may go back without this sequence. If that is wanted: ${command}`,
+        `tokens of ${resource} may be reissued without this sequence. To confirm: ${command}`,
       );
     await cluster.kubectl(command.split(" ").slice(1));
     await remove();
@@ -56,7 +56,7 @@ describe("deleted", () => {
   test("not with the confirmation of another one", async () => {
     await create();
     await cluster.kubectl(["annotate", "fs", name, `${confirmDelete}=shop/other`]);
-    expect(await refusal(remove())).toContain("may go back without this sequence");
+    expect(await refusal(remove())).toContain("may be reissued without this sequence");
   });
 
   test("by Fenceline, with a confirmation of its own", async () => {
@@ -80,7 +80,7 @@ describe("deleted", () => {
     const path = `/apis/fenceline.dev/v1alpha1/fencedsequences?labelSelector=test%3D${name.slice(0, 40)}`;
     for (const as of [[], us])
       expect(await refusal(cluster.kubectl(["delete", "--raw", path, ...as]))).toContain(
-        "may go back without this sequence",
+        "may be reissued without this sequence",
       );
     expect(await uid()).not.toBe("");
   });
@@ -102,10 +102,10 @@ describe("the definition of the kind", () => {
 
   test.each([
     ["fencedresources.fenceline.dev", "ends all leases"],
-    ["fencedsequences.fenceline.dev", "tokens of every resource may go back without their sequences"],
+    ["fencedsequences.fenceline.dev", "tokens of every resource may be reissued without their sequences"],
     ["fencedtasks.fenceline.dev", "with its result and checkpoint"],
   ])("%s is deleted only when confirmed, by name or as part of a collection", async (kind, risk) => {
-    const message = `${risk}. If that is wanted: kubectl annotate crd ${kind} ${confirmDelete}=${kind}`;
+    const message = `${risk}. To confirm: kubectl annotate crd ${kind} ${confirmDelete}=${kind}`;
     expect(await refusal(cluster.kubectl(["delete", "crd", kind, ...dryRun]))).toContain(message);
     expect(
       await refusal(
@@ -145,7 +145,7 @@ describe("the definition of the kind", () => {
 const status = async () => ({ base: "0", ceiling: "64", uid: await uid(), issuer: "a" });
 
 describe("status", () => {
-  const message = "status is written by Fenceline alone: change spec instead";
+  const message = "status is written only by Fenceline: change spec instead";
   test("of a sequence: written by Fenceline alone", async () => {
     await create();
     for (const as of [[], await keeper()])

@@ -125,7 +125,7 @@ test("the webhook is down: labelled pods are refused in plain words, all others 
   await lab.kubectl(["patch", "mutatingwebhookconfiguration", webhookName, "--type=json", "-p", patch]);
   await expect
     .poll(() => refusal(create(optedIn())), { timeout: 20_000 })
-    .toContain("got no agent: the webhook inject.fenceline.dev is not there, is ignored");
+    .toContain("has no agent: the webhook inject.fenceline.dev is missing, is ignored");
   await lab.kubectl(["delete", "validatingadmissionpolicybinding", "pods.fenceline.dev"]);
   await expect
     .poll(

@@ -135,7 +135,7 @@ test("no coordinator is there: labelled pods are refused in plain words, others 
     await expect.poll(() => shop.log("unlabelled").catch(() => ""), slowly).toContain("FNC02");
     await failurePolicy("Ignore");
     await shop.job("ignored");
-    await refusal("got no agent: the webhook inject.fenceline.dev is not there, is ignored");
+    await refusal("has no agent: the webhook inject.fenceline.dev is missing, is ignored");
     await policyDoes("Audit");
     await shop.job("unguarded");
     await expect.poll(() => shop.log("unguarded").catch(() => ""), slowly).toContain("FNC02");

@@ -144,7 +144,7 @@ describe("what the app says of its task", { timeout }, () => {
       type: "application/problem+json",
       body: {
         code: "stale_fencing_token",
-        title: "A higher token was granted; this one is refused for good.",
+        title: "The token is permanently stale because a higher one was granted.",
       },
     });
   });

@@ -34,7 +34,7 @@ it("passes on an installation from deploy/install.yaml and writes nothing", asyn
   const before = installation.api.revision();
   const said = await doctor("--as", "shop/worker");
   expect(said.stdout).not.toMatch(/^ +(error|warning|not checked|>) /m);
-  expect(said.stdout).toMatch(/^Cluster\n {2}ok +FL001 {2}the API server answers, .*\n/);
+  expect(said.stdout).toMatch(/^Cluster\n {2}ok +FL001 {2}the API server is reachable .*\n/);
   expect(said).toMatchObject({ code: 0, stderr: "" });
   expect(said.stdout.match(/^ {2}ok /gm)).toHaveLength(18);
   expect(installation.api.revision()).toBe(before);

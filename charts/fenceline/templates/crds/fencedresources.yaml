@@ -30,7 +30,7 @@ spec:
         - name: Holder
           type: string
           jsonPath: .status.holder.display
-          description: Who holds it.
+          description: Current holder.
         - name: Token
           type: string
           jsonPath: .status.tokens.granted
@@ -38,7 +38,7 @@ spec:
         - name: Guarantee
           type: string
           jsonPath: .status.guarantee
-          description: What the boundary makes true.
+          description: Guarantee in effect.
         - name: Ready
           type: string
           jsonPath: .status.conditions[?(@.type=="Ready")].status
@@ -46,35 +46,35 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
-          description: Since when it exists.
+          description: Time since creation.
         - name: Mark
           type: string
           jsonPath: .status.boundary.grantedMark
-          description: Highest token that the boundary knows.
+          description: The boundary's high-water mark.
           priority: 1
         - name: Waiters
           type: integer
           jsonPath: .status.waiters
-          description: How many wait.
+          description: Number of waiters.
           priority: 1
         - name: Store
           type: string
           jsonPath: .spec.tokens.store
-          description: Where the sequence is kept.
+          description: Token store.
           priority: 1
         - name: Boundary
           type: string
           jsonPath: .spec.boundary.type
-          description: Where tokens are compared.
+          description: Boundary type.
           priority: 1
       schema:
         openAPIV3Schema:
           type: object
-          description: Something that must have one writer at a time. Whoever acquires it gets a fencing token, higher than every one before, and the boundary refuses lower ones.
+          description: A resource that must have one writer at a time. Each holder gets a fencing token higher than all earlier ones, and the boundary rejects lower tokens.
           properties:
             apiVersion:
               type: string
-              description: "Version of this shape: fenceline.dev/v1alpha1."
+              description: "API version: fenceline.dev/v1alpha1."
             kind:
               type: string
               description: Always FencedResource.
@@ -93,12 +93,12 @@ spec:
                 boundary:
                   type: None
                   advance: OnGrant
-              description: What is fenced, and how. Written by people; left out, all of it has its defaults.
+              description: Lease, token and boundary settings. All of them have defaults.
               type: object
               properties:
                 suspend:
                   default: false
-                  description: "true: nobody is granted the resource; a holder keeps it. Default false."
+                  description: Suspends new grants. The current holder keeps its lease. Default false.
                   type: boolean
                 lease:
                   default:
@@ -108,7 +108,7 @@ spec:
                   properties:
                     durationSeconds:
                       default: 15
-                      description: "Seconds for which a renewal holds: 3 to 3600, default 15. A dead holder's resource is granted to the next one after this time. A longer one counts from the next renewal, a shorter one once what was promised before is over."
+                      description: "Lease duration in seconds: 3 to 3600, default 15. A lease that is not renewed for this long can be granted to another holder. An increase applies from the next renewal, a decrease after the previously granted duration has elapsed."
                       type: integer
                       minimum: 3
                       maximum: 3600
@@ -121,7 +121,7 @@ spec:
                       format: int32
                     lockDelaySeconds:
                       default: 0
-                      description: "Seconds for which nobody is granted the resource after an unclean loss: 0 to 3600, default 0. Ignored while the guarantee is Fenced."
+                      description: "Seconds to delay the next grant after a lease ends without a clean release: 0 to 3600, default 0. Ignored while the guarantee is Fenced."
                       type: integer
                       minimum: 0
                       maximum: 3600
@@ -143,7 +143,7 @@ spec:
                       description: "Where the sequence of tokens is kept: Status (a FencedSequence in this cluster, default) or PostgreSQL (the installation's database). Cannot be changed later."
                       x-kubernetes-validations:
                         - rule: self == oldSelf
-                          message: "cannot be changed: make a new FencedResource with the other store"
+                          message: "cannot be changed: create a new FencedResource with the other store"
                       type: string
                       enum:
                         - Status
@@ -159,13 +159,13 @@ spec:
                       default: "0"
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: 'Every token granted from now on is above this one: a decimal string from "0" to "9223372036854775807", default "0". May only grow; growing by more than 2^32 needs the verb force.'
+                      description: 'All future tokens are greater than this value: a decimal string from "0" to "9223372036854775807", default "0". Can only increase; an increase of more than 2^32 needs the verb force.'
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                         - rule: size(self) > size(oldSelf) || (size(self) == size(oldSelf) && self >= oldSelf)
-                          message: "may only grow: tokens never go back"
-                          messageExpression: "'may only grow: give ' + oldSelf + ' or more, for tokens never go back'"
+                          message: "cannot decrease: tokens must keep increasing"
+                          messageExpression: "'cannot decrease: set it to ' + oldSelf + ' or more'"
                   description: The sequence of fencing tokens.
                 boundary:
                   default:
@@ -183,7 +183,7 @@ spec:
                         - Gateway
                     advance:
                       default: OnGrant
-                      description: "When older tokens die: OnGrant (default), before a grant is answered; or OnFirstWrite, with the new holder's first write."
+                      description: "When older tokens become stale: OnGrant (default), before the grant is returned; or OnFirstWrite, at the new holder's first write."
                       type: string
                       enum:
                         - OnGrant
@@ -208,7 +208,7 @@ spec:
                               pattern: ^[-._a-zA-Z0-9]+$
                           required:
                             - name
-                          description: "Login of the issuer: it may raise the mark and nothing else. Required."
+                          description: Credentials of the issuer role, which can only advance the high-water mark. Required.
                         adminSecretRef:
                           type: object
                           properties:
@@ -226,14 +226,14 @@ spec:
                               pattern: ^[-._a-zA-Z0-9]+$
                           required:
                             - name
-                          description: "Login of the tables' owner. Only with manage: true, and required then."
+                          description: "Credentials of the table owner. Required with manage: true, and not allowed otherwise."
                         manage:
                           default: false
-                          description: "true: the controller installs the guard; false (default): it only verifies the one that was installed by hand."
+                          description: "true: the controller installs the guard; false (default): it only verifies a manually installed guard."
                           type: boolean
                         mode:
                           default: Hold
-                          description: "Hold (default): a holder writes as often as it likes under its token; Once: one effect per token."
+                          description: Hold (default) allows any number of writes per token. Once allows one effect per token.
                           type: string
                           enum:
                             - Hold
@@ -260,7 +260,7 @@ spec:
                                 description: "Table: 1 to 63 characters."
                             required:
                               - name
-                          description: "Tables that refuse a stale token: 1 to 256."
+                          description: "Tables that reject writes with a stale token: 1 to 256."
                           x-kubernetes-list-type: map
                           x-kubernetes-list-map-keys:
                             - schema
@@ -268,10 +268,10 @@ spec:
                       required:
                         - secretRef
                         - tables
-                      description: A PostgreSQL database. Required with type PostgreSQL, refused with every other.
+                      description: A PostgreSQL database. Required with type PostgreSQL, and not allowed otherwise.
                       x-kubernetes-validations:
                         - rule: self.manage == has(self.adminSecretRef)
-                          message: "goes with manage: true, and manage: true needs it: set both or neither"
+                          message: "must be set if and only if manage is true: set both or neither"
                           fieldPath: .adminSecretRef
                     gateway:
                       type: object
@@ -280,10 +280,10 @@ spec:
                           type: string
                           maxLength: 2048
                           pattern: ^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$
-                          description: "Address of the service behind the gateway: http or https, a host, at most a path; up to 2048 characters. Must be allowed by the installation."
+                          description: "Base URL of the upstream service: http or https, a host and an optional path; up to 2048 characters. Must be allowed by the installation."
                         idempotency:
                           default: Required
-                          description: Must each request that changes something carry an Idempotency-Key? Required (default) or Optional.
+                          description: "Whether mutating requests need an Idempotency-Key: Required (default) or Optional."
                           type: string
                           enum:
                             - Required
@@ -295,7 +295,7 @@ spec:
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                         upstreamHonoursKey:
                           default: false
-                          description: "true: the service does nothing twice for one key, so the same key may be sent again after an unknown outcome. Default false: nothing is sent again by itself."
+                          description: "Whether the upstream deduplicates by idempotency key, so that a request with an unknown outcome can be resent. Default false: requests are never resent automatically."
                           type: boolean
                         rejectedStatuses:
                           default: []
@@ -325,7 +325,7 @@ spec:
                           maxLength: 63
                         requestLimitKiB:
                           default: 1024
-                          description: "Largest request body that changes something, in KiB: 1 to 65536, default 1024."
+                          description: "Maximum body size of a mutating request, in KiB: 1 to 65536, default 1024."
                           type: integer
                           minimum: 1
                           maximum: 65536
@@ -346,31 +346,31 @@ spec:
                           format: int32
                       required:
                         - upstream
-                      description: An HTTP service behind the gateway. Required with type Gateway, refused with every other.
-                  description: The place where an effect becomes durable and where tokens are compared.
+                      description: An HTTP service behind the gateway. Required with type Gateway, and not allowed otherwise.
+                  description: The system that makes writes durable and checks their fencing tokens.
                   x-kubernetes-validations:
                     - rule: (self.type == 'PostgreSQL') == has(self.postgresql)
-                      message: "goes with type: PostgreSQL, which needs it: set both or neither"
+                      message: "must be set if and only if type is PostgreSQL: set both or neither"
                       fieldPath: .postgresql
                     - rule: (self.type == 'Gateway') == has(self.gateway)
-                      message: "goes with type: Gateway, which needs it: set both or neither"
+                      message: "must be set if and only if type is Gateway: set both or neither"
                       fieldPath: .gateway
             status:
               type: object
               properties:
                 observedGeneration:
-                  description: metadata.generation that this status was made from.
+                  description: metadata.generation that this status is based on.
                   format: int64
                   type: integer
                 guarantee:
-                  description: "What the boundary makes true: Fenced (a stale token is refused, and a probe has seen it), Idempotent (one effect per key) or Advisory (overlap is reduced, not excluded)."
+                  description: "The guarantee in effect: Fenced (stale tokens are rejected, as verified by a probe), Idempotent (one effect per key) or Advisory (overlap is reduced, not prevented)."
                   type: string
                   enum:
                     - Fenced
                     - Idempotent
                     - Advisory
                 issuer:
-                  description: Identity of the cluster that may issue tokens; another one is refused.
+                  description: Identity of the cluster that may issue tokens. Other clusters are rejected.
                   type: string
                 holder:
                   type: object
@@ -380,38 +380,38 @@ spec:
                       description: "holderIdentity of the Lease: pod:<uid>/<attempt> or user:<hash>/<attempt>."
                     display:
                       type: string
-                      description: "What the HOLDER column shows: label, pod or identity; with (expired) once the lease has run out."
+                      description: "What the HOLDER column shows: label, pod or identity; with (expired) once the lease has expired."
                     pod:
                       description: Name of the holder's pod, in this namespace.
                       type: string
                     label:
-                      description: "The holder's own words about itself: up to 128 characters."
+                      description: "Display name supplied by the holder: up to 128 characters."
                       type: string
                     token:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Its token: a decimal string."
+                      description: "The holder's token: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     since:
                       type: string
-                      description: "When it was granted: RFC 3339."
+                      description: "When the lease was granted: RFC 3339."
                       format: date-time
                   required:
                     - identity
                     - display
                     - token
                     - since
-                  description: "Who holds the resource. A mirror for people: the Lease is the truth. Left out while it is free."
+                  description: "The current holder; absent while the resource is free. Informational: the Lease is authoritative."
                 waiters:
-                  description: Attempts that wait, summed over all replicas of the coordinator.
+                  description: Waiting attempts, summed over all replicas of the coordinator.
                   type: integer
                   minimum: 0
                   maximum: 2147483647
                   format: int32
                 waitersByReplica:
-                  description: Attempts that wait, by name of the coordinator's replica.
+                  description: Waiting attempts, by name of the coordinator's replica.
                   type: object
                   additionalProperties:
                     type: object
@@ -420,10 +420,10 @@ spec:
                         type: integer
                         minimum: 0
                         maximum: 2147483647
-                        description: Attempts that wait on this replica.
+                        description: Waiting attempts on this replica.
                         format: int32
                       names:
-                        description: "What people call those of them that come first, in order: up to 5."
+                        description: "Display names of the first waiters, in order: up to 5."
                         x-kubernetes-list-type: atomic
                         maxItems: 5
                         type: array
@@ -451,7 +451,7 @@ spec:
                             - waitedMs
                           description: One waiter.
                       beat:
-                        description: "Grows with each report: an entry that stands still belongs to a replica that is gone."
+                        description: Heartbeat counter. If it stops increasing, the replica is gone.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -460,7 +460,7 @@ spec:
                       - count
                     description: One replica.
                 transfers:
-                  description: "The last changes of ownership, newest last: up to 10."
+                  description: "Recent ownership transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
                   maxItems: 10
                   type: array
@@ -470,38 +470,38 @@ spec:
                       token:
                         type: string
                         pattern: ^(0|[1-9][0-9]{0,18})$
-                        description: "Token of the new holder, or the last one where nobody took over: a decimal string."
+                        description: "Token of the new holder, or the last token if there is no new holder: a decimal string."
                         x-kubernetes-validations:
                           - rule: size(self) < 19 || self <= '9223372036854775807'
-                            message: "tokens end at 9223372036854775807: give a smaller one"
+                            message: must not exceed the maximum token, 9223372036854775807
                       from:
-                        description: Identity of who held it before; left out if nobody did.
+                        description: Identity of the previous holder, if any.
                         type: string
                       fromName:
-                        description: "What people call that one: label or pod, where there is one."
+                        description: Label or pod name of the previous holder, if any.
                         type: string
                       to:
-                        description: Identity of who holds it now; left out if nobody does.
+                        description: Identity of the new holder, if any.
                         type: string
                       toName:
-                        description: "What people call this one: label or pod, where there is one."
+                        description: Label or pod name of the new holder, if any.
                         type: string
                       reason:
                         type: string
-                        description: "Why it moved: Granted, Released, Expired, Forced or Deleted."
+                        description: "Cause of the transfer: Granted, Released, Expired, Forced or Deleted."
                       by:
-                        description: "With reason Forced: who took it away, and why."
+                        description: "With reason Forced: who force-released the lease, and why."
                         type: string
                       endTime:
                         type: string
-                        description: "When the one before was seen to end, where it was free for a while after that: RFC 3339."
+                        description: "When the previous lease was observed to end, if the resource was then free: RFC 3339."
                         format: date-time
                       time:
                         type: string
-                        description: "When it was seen: RFC 3339."
+                        description: "When the transfer was observed: RFC 3339."
                         format: date-time
                       refused:
-                        description: Writes with an older token that the boundary refused since then, until the next grant.
+                        description: Stale writes that the boundary rejected between this transfer and the next grant.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -510,9 +510,9 @@ spec:
                       - token
                       - reason
                       - time
-                    description: One change of ownership.
+                    description: An ownership transfer.
                 earlierTransfers:
-                  description: "Those before them, newest last: up to 10."
+                  description: "Ownership transfers older than those in transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
                   maxItems: 10
                   type: array
@@ -522,38 +522,38 @@ spec:
                       token:
                         type: string
                         pattern: ^(0|[1-9][0-9]{0,18})$
-                        description: "Token of the new holder, or the last one where nobody took over: a decimal string."
+                        description: "Token of the new holder, or the last token if there is no new holder: a decimal string."
                         x-kubernetes-validations:
                           - rule: size(self) < 19 || self <= '9223372036854775807'
-                            message: "tokens end at 9223372036854775807: give a smaller one"
+                            message: must not exceed the maximum token, 9223372036854775807
                       from:
-                        description: Identity of who held it before; left out if nobody did.
+                        description: Identity of the previous holder, if any.
                         type: string
                       fromName:
-                        description: "What people call that one: label or pod, where there is one."
+                        description: Label or pod name of the previous holder, if any.
                         type: string
                       to:
-                        description: Identity of who holds it now; left out if nobody does.
+                        description: Identity of the new holder, if any.
                         type: string
                       toName:
-                        description: "What people call this one: label or pod, where there is one."
+                        description: Label or pod name of the new holder, if any.
                         type: string
                       reason:
                         type: string
-                        description: "Why it moved: Granted, Released, Expired, Forced or Deleted."
+                        description: "Cause of the transfer: Granted, Released, Expired, Forced or Deleted."
                       by:
-                        description: "With reason Forced: who took it away, and why."
+                        description: "With reason Forced: who force-released the lease, and why."
                         type: string
                       endTime:
                         type: string
-                        description: "When the one before was seen to end, where it was free for a while after that: RFC 3339."
+                        description: "When the previous lease was observed to end, if the resource was then free: RFC 3339."
                         format: date-time
                       time:
                         type: string
-                        description: "When it was seen: RFC 3339."
+                        description: "When the transfer was observed: RFC 3339."
                         format: date-time
                       refused:
-                        description: Writes with an older token that the boundary refused since then, until the next grant.
+                        description: Stale writes that the boundary rejected between this transfer and the next grant.
                         type: integer
                         minimum: 0
                         maximum: 2147483647
@@ -562,46 +562,46 @@ spec:
                       - token
                       - reason
                       - time
-                    description: One change of ownership.
+                    description: An ownership transfer.
                 tokens:
-                  description: Mirrors of Lease and sequence, for people.
+                  description: Informational copies of values in the Lease and the token sequence.
                   type: object
                   properties:
                     granted:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Highest token granted, by the Lease: a decimal string. Absent before the first."
+                      description: "Highest token granted, from the Lease: a decimal string. Absent before the first grant."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     ceiling:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "No token above this one was ever handed out, by the sequence: a decimal string."
+                      description: "Upper bound of all issued tokens, from the sequence: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                 boundary:
-                  description: What was last seen at the boundary.
+                  description: Last observed state of the boundary.
                   type: object
                   properties:
                     grantedMark:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
-                      description: "Highest token that the boundary knows: a decimal string."
+                      description: "The boundary's high-water mark: a decimal string."
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
-                          message: "tokens end at 9223372036854775807: give a smaller one"
+                          message: must not exceed the maximum token, 9223372036854775807
                     verifiedTime:
                       type: string
-                      description: "When a probe last saw the boundary refuse an old token: RFC 3339."
+                      description: "When a probe last verified that the boundary rejects a stale token: RFC 3339."
                       format: date-time
                     refusedStaleTime:
                       type: string
-                      description: "When the boundary last refused somebody's stale token: RFC 3339."
+                      description: "When the boundary last rejected a stale write: RFC 3339."
                       format: date-time
                 conditions:
-                  description: "Statements about the resource: up to 16, one of each type."
+                  description: "Conditions of the resource: up to 16, one of each type."
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys:
                     - type
@@ -613,7 +613,7 @@ spec:
                       type:
                         type: string
                         maxLength: 316
-                        description: "What is stated: Ready, LeaseBound, BoundaryGuarded, TokensConsistent or NeedsReconciliation."
+                        description: "Condition type: Ready, LeaseBound, BoundaryGuarded, TokensConsistent or NeedsReconciliation."
                       status:
                         type: string
                         enum:
@@ -622,7 +622,7 @@ spec:
                           - Unknown
                         description: True, False or Unknown.
                       observedGeneration:
-                        description: metadata.generation that this was judged by.
+                        description: metadata.generation that the condition is based on.
                         format: int64
                         type: integer
                       lastTransitionTime:
@@ -633,16 +633,16 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 1024
-                        description: "Why, as one word for programs: 1 to 1024 characters."
+                        description: "Machine-readable reason: 1 to 1024 characters."
                       message:
                         type: string
                         maxLength: 32768
-                        description: "Why, for people, and what to do: up to 32768 characters."
+                        description: "Human-readable cause and fix: up to 32768 characters."
                     required:
                       - type
                       - status
                       - lastTransitionTime
                       - reason
                       - message
-                    description: One statement about the resource.
-              description: What was seen. Written by Fenceline alone; it decides nothing.
+                    description: A status condition.
+              description: "Observed state. Written only by Fenceline, and informational: the Lease determines ownership."

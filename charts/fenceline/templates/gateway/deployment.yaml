@@ -7,7 +7,7 @@ metadata:
   labels: {{- include "fenceline.gateway.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.gateway.replicas | default 2 }}
-  # A new replica serves before an old one leaves.
+  # A new replica must be ready before an old one terminates.
   strategy:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:

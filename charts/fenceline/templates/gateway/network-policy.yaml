@@ -10,7 +10,7 @@ spec:
     matchLabels: {{- include "fenceline.gateway.selector" . | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
-    # Workers of every namespace.
+    # Any source: workers run in every namespace.
     - ports: [{ port: 8443 }, { port: 9464 }]
   egress:
     - ports: [{ port: 53, protocol: UDP }, { port: 53 }]

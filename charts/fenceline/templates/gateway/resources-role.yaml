@@ -1,7 +1,7 @@
 {{- if (.Values.gateway).enabled }}
 {{- range $served := .Values.watchNamespaces | default (list "") | uniq }}
 ---
-# Which service is behind which resource.
+# The gateway reads each resource's upstream from its spec.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ if not $served }}Cluster{{ end }}Role
 metadata:

@@ -24,13 +24,13 @@ spec:
       expression: oldObject != null && oldObject.metadata.name.endsWith('.fenceline.dev')
   validations:
     - expression: oldObject.metadata.name != 'fencedresources.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedresources.fenceline.dev'
-      message: "deleting this CRD deletes every FencedResource and ends all leases. If that is wanted: kubectl annotate crd fencedresources.fenceline.dev fenceline.dev/confirm-delete=fencedresources.fenceline.dev"
+      message: "deleting this CRD deletes every FencedResource and ends all leases. To confirm: kubectl annotate crd fencedresources.fenceline.dev fenceline.dev/confirm-delete=fencedresources.fenceline.dev"
       reason: Forbidden
     - expression: oldObject.metadata.name != 'fencedsequences.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedsequences.fenceline.dev'
-      message: "tokens of every resource may go back without their sequences. If that is wanted: kubectl annotate crd fencedsequences.fenceline.dev fenceline.dev/confirm-delete=fencedsequences.fenceline.dev"
+      message: "tokens of every resource may be reissued without their sequences. To confirm: kubectl annotate crd fencedsequences.fenceline.dev fenceline.dev/confirm-delete=fencedsequences.fenceline.dev"
       reason: Forbidden
     - expression: oldObject.metadata.name != 'fencedtasks.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedtasks.fenceline.dev'
-      message: "deleting this CRD deletes every FencedTask with its result and checkpoint. If that is wanted: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
+      message: "deleting this CRD deletes every FencedTask with its result and checkpoint. To confirm: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Fenceline's own accounts make Jobs for FencedTasks, and change none but those of a task.
+    kubernetes.io/description: Fenceline's accounts create, change and delete only the Jobs of FencedTasks.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -29,7 +29,7 @@ spec:
       message: Fenceline deletes only Jobs that belong to a FencedTask
       reason: Forbidden
     - expression: object == null || object.metadata.?labels[?'fenceline.dev/task'].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))
-      message: Fenceline makes Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
+      message: Fenceline creates only Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: "A FencedResource lends nobody more than he has: whoever names a Secret must be allowed to read it, and a large jump of the floor takes the verb force."
+    kubernetes.io/description: "Prevents privilege escalation: referencing a Secret requires permission to read it, and a large increase of the token floor requires the verb force."
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -33,7 +33,7 @@ spec:
       message: referencing a Secret in spec.boundary.postgresql.adminSecretRef requires get permission on that Secret
       reason: Forbidden
     - expression: int(object.spec.tokens.floor) - variables.oldFloor <= 4294967296 || authorizer.group('fenceline.dev').resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()
-      messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' burns more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' has not'"
+      messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' skips more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' lacks'"
       message: raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource
       reason: Forbidden
     - expression: int(object.spec.tokens.floor) <= 4611686018427387904 || int(object.spec.tokens.floor) == variables.oldFloor || object.metadata.?annotations[?'fenceline.dev/confirm-floor'].orValue('') == object.spec.tokens.floor

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: What was written for another sequence, as in a backup put back, is not passed off as this one's own.
+    kubernetes.io/description: Rejects a status that was written for another FencedSequence, such as one restored from a backup.
 spec:
   failurePolicy: Fail
   matchConstraints:

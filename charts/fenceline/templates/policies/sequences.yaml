@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    kubernetes.io/description: Sequences are made by Fenceline alone. Deleting one lets tokens go back, so it takes a confirmation, from ourselves too.
+    kubernetes.io/description: Only Fenceline creates sequences. Deleting one can make tokens decrease, so it requires confirmation, even from Fenceline.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -27,15 +27,15 @@ spec:
       expression: "oldObject == null ? '' : string(oldObject.spec.resource)"
   validations:
     - expression: oldObject != null || variables.ours
-      message: "sequences are made by Fenceline alone: make a FencedResource instead"
+      message: "sequences are created only by Fenceline: create a FencedResource instead"
       reason: Forbidden
     - expression: oldObject == null || authorizer.group('fenceline.dev').resource('fencedresources').namespace(variables.resource.split('/')[0]).name(variables.resource.split('/')[1]).check('force').allowed()
       messageExpression: "request.userInfo.username + ' may not delete the sequence of ' + variables.resource + ': it needs the verb force on this FencedResource'"
       message: deleting a sequence needs the verb force on its FencedResource
       reason: Forbidden
     - expression: oldObject == null || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == variables.resource
-      messageExpression: "'tokens of ' + variables.resource + ' may go back without this sequence. If that is wanted: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' fenceline.dev/confirm-delete=' + variables.resource"
-      message: "tokens may go back without this sequence: set the annotation fenceline.dev/confirm-delete to spec.resource first"
+      messageExpression: "'tokens of ' + variables.resource + ' may be reissued without this sequence. To confirm: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' fenceline.dev/confirm-delete=' + variables.resource"
+      message: "tokens may be reissued without this sequence: set the annotation fenceline.dev/confirm-delete to spec.resource first"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Deleting one is left to people, who confirm it.
+  # No delete: only an operator deletes a sequence, with confirmation.
   - apiGroups: [fenceline.dev]
     resources: [fencedsequences]
     verbs: [get, list, watch, create]
@@ -29,7 +29,7 @@ rules:
     resources: [namespaces]
     resourceNames: [kube-system]
     verbs: [get]
-  # Whom to trust when pods are injected.
+  # The controller maintains the webhook's caBundle.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
     resourceNames: [inject.fenceline.dev]

@@ -1,5 +1,5 @@
 {{- /* Generated from deploy/rbac by `npm run generate`: change it there. */}}
-# The serving certificate and our own authority, where they are kept in a Secret of this name.
+# Access to the Secret with the serving certificate and the CA.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -12,11 +12,11 @@ rules:
     resources: [secrets]
     resourceNames: [fenceline-tls]
     verbs: [get, update]
-  # A name cannot be given for what does not exist yet.
+  # RBAC cannot restrict create by resourceNames.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]
-  # Who of the replicas leads.
+  # Leader election.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [controller.fenceline.dev]

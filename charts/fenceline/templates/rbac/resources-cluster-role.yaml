@@ -1,7 +1,7 @@
 {{- /* Generated from deploy/rbac by `npm run generate`: change it there. */}}
 {{- range $served := .Values.watchNamespaces | default (list "") | uniq }}
 ---
-# Of the namespaces that are served: all, unless the chart's `watchNamespaces` names some.
+# Permissions in the served namespaces: all, unless the chart sets `watchNamespaces`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ if not $served }}Cluster{{ end }}Role
 metadata:
@@ -12,7 +12,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Who owns what. Deleting is left to people. A policy keeps the other Leases of the cluster out of reach.
+  # Leases record ownership. Only operators delete them, and a policy denies writes to unrelated Leases.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update]
@@ -35,12 +35,12 @@ rules:
     resources: [pods]
     verbs: [get, list, watch]
   {{- if ne (toString ($.Values.tasks).enabled) "false" }}
-  # The attempts at FencedTasks. A policy keeps all other Jobs out of reach.
+  # Jobs run the attempts of FencedTasks. A policy denies writes to unrelated Jobs.
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
   {{- end }}
-  # Whom the pods of a namespace with FencedResources trust.
+  # The CA bundle for agents, published in each namespace with FencedResources.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [fenceline-ca]

@@ -1,5 +1,5 @@
 {{- /* Generated from deploy/rbac by `npm run generate`: change it there. */}}
-# What people get through the usual roles: `view` sees, `edit` changes and acquires, `admin` also takes away.
+# Aggregated into the default roles: `view` reads, `edit` changes and acquires, `admin` also force-releases.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

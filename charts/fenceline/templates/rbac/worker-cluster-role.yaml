@@ -1,5 +1,5 @@
 {{- /* Generated from deploy/rbac by `npm run generate`: change it there. */}}
-# For service accounts: to hold every resource of the namespace it is bound in. A Role of your own may name single ones.
+# Lets a ServiceAccount acquire every resource in the bound namespace. To restrict it, use a Role with resourceNames.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
