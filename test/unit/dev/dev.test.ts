@@ -94,7 +94,7 @@ it("is found by the commands, also by the second start, and leaves nothing", { t
   });
   const checked = fenceline(["doctor"], env);
   expect(await checked.ended).toBe(0);
-  expect(checked.stdout().match(/^ {2}\w.*?(?= {2})/gm)).toEqual(Array.from({ length: 8 }, () => "  ok"));
+  expect(checked.stdout().match(/^ {2}\w.*?(?= {2})/gm)).toEqual(Array.from({ length: 9 }, () => "  ok"));
   const before = fenceline(["doctor", "--pre"], env);
   expect(await before.ended).toBe(2);
   expect(before.stderr()).toContain("--pre and --as require a cluster");
@@ -230,7 +230,7 @@ it("takes tasks of manifests, whose attempts are commands here", { timeout }, as
   };
   const missing = fenceline(["dev", "-f", path.join(home, "none.yaml")], env);
   expect(await missing.ended).toBe(2);
-  expect(missing.stderr()).toContain("none.yaml: ENOENT: name a file that can be read\n");
+  expect(missing.stderr()).toContain("none.yaml: ENOENT: check the path and its permissions\n");
   const typo = fenceline(["dev", "-f", await manifest({ resource: "orders", maxAttempt: 1 })], env);
   expect(await typo.ended).toBe(1);
   expect(typo.stderr()).toContain("FencedTask shop/nightly: unknown field spec.maxAttempt: correct its name");
