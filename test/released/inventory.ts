@@ -17,7 +17,7 @@ const root = join(import.meta.dirname, "../..");
 const text = (path: string): string => readFileSync(join(root, path), "utf8");
 
 /** Columns for people to read: their words may change. */
-const prose = ["Meaning", "What to do", "Title"];
+const prose = ["Meaning", "Means", "What to do", "Title"];
 
 /** The tables of a generated page: a line for each word of each cell, with the place where it stands. */
 const page = (path: string): string[] => {
