@@ -11,6 +11,7 @@
  * | exited: the pod is shutting down | not expired | none: the agent's exit code will show whether the lease was valid |
  * | working, exited or gone | expired | Moved |
  * | working, never started | released for 10 s | Moved |
+ * | working | forgotten for 10 s, as after the Lease was deleted | Moved |
  * | working | other | none; Failed after a deadline |
  * | gone | held | none; Failed after a deadline |
  * | gone | other, for 10 s | Moved if its Job continues, else Unknown |
@@ -160,9 +161,12 @@ export const rightOf = (
 /** How long to wait for the final report of an attempt that released its lease and has no running pod. */
 export const unseenMs = 10_000;
 
-/** Whether the pod released the lease before its application started, and is waiting to acquire it again. */
-export const isIdle = (work: SeenWork, right: SeenRight): boolean =>
-  work.kind === "working" && !work.started && right === "released";
+/**
+ * Whether a live pod has no lease that could expire: it released the lease before its application started, or the Lease
+ * no longer records the attempt.
+ */
+export const isLeaseless = (work: SeenWork, right: SeenRight): boolean =>
+  work.kind === "working" && (right === "forgotten" || (!work.started && right === "released"));
 
 const moved = (reason: string): SeenEnd => ({ outcome: "Moved", reason });
 
@@ -189,7 +193,8 @@ export const endOf = (
       if (right === "expired") return moved("LeaseExpired");
       if (work.kind === "working" || right === "held") {
         if (late !== undefined) return { outcome: "Failed", reason: late };
-        return isIdle(work, right) && rightMs >= unseenMs ? moved("NotStarted") : undefined;
+        if (!isLeaseless(work, right) || rightMs < unseenMs) return undefined;
+        return moved(right === "forgotten" ? "LeaseLost" : "NotStarted");
       }
       if (rightMs < unseenMs) return undefined;
       return work.goesOn ? moved("PodDeleted") : { outcome: "Unknown", reason: "EndUnseen" };

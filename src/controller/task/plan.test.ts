@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { agentContainer, gateContainer, lostExitCode } from "../../api/agent-config.ts";
 import { parseFencedTask } from "../../api/fenced-task.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
+import { startGateVolume } from "../../core/pod-roles.ts";
 import { newTask, type Task, type TaskAttempt } from "../../core/task.ts";
 import { wallTime } from "../../core/time.ts";
 import type { Token } from "../../core/token.ts";
@@ -176,6 +177,11 @@ describe("an attempt that holds the resource", () => {
     [
       "exits 0 after its agent lost the lease",
       { pods: [pod({ phase: "Succeeded", exit: 0, agent: lostExitCode })] },
+      "import-1 Moved: LeaseLost",
+    ],
+    [
+      "keeps running after its Lease was deleted",
+      { pods: [pod({ running: true })], right: "forgotten", since: { right: 10_000 } },
       "import-1 Moved: LeaseLost",
     ],
     ["exits non-zero", { pods: failed }, "import-1 Failed: ExitCode"],
@@ -410,4 +416,14 @@ describe("a Job whose attempt has ended", () => {
   ])("%s", (_name, given, plan) => {
     expect(textOf(planTask(viewOf({ task: { attempts: [over("DeadlineExceeded")] }, ...given })))).toBe(plan);
   });
+});
+
+test.each([
+  ["Succeeded", "stop"],
+  ["Pending", "wait"],
+] as const)("a gated pod of a superseded attempt, in a %s task: %s", (state, kind) => {
+  const waiting = { reason: "CreateContainerConfigError", message: `volumeMount "${startGateVolume}"` };
+  const gated = { ...pod({}), status: { containerStatuses: [{ name: "app", state: { waiting } }] } };
+  const task = { state, attempts: [over("LeaseLost", "Moved")] };
+  expect(planTask(viewOf({ task, jobs: [job("import-1")], pods: [gated] })).kind).toBe(kind);
 });

@@ -38,7 +38,7 @@ import type { Token } from "../../core/token.ts";
 import { needsRestore } from "../../task-store/backup.ts";
 import {
   endOf,
-  isIdle,
+  isLeaseless,
   jobState,
   type SeenEnd,
   type SeenRight,
@@ -228,7 +228,8 @@ const planHolding = (view: TaskView, { attempt, job, pod, work }: OpenAttempt, t
   if (end !== undefined)
     return { kind: "end", attempt, end: { ...end, reason: findStartFailure(pod) ?? end.reason } };
   if (task.state === "Leased" && work.kind === "working" && work.started) return { kind: "working", token };
-  const quiet = work.kind === "gone" || isIdle(work, right) ? Math.max(0, unseenMs - since.right) : Infinity;
+  const quiet =
+    work.kind === "gone" || isLeaseless(work, right) ? Math.max(0, unseenMs - since.right) : Infinity;
   return wait(Math.min(work.kind === "exited" ? Infinity : leftMs, right === "held" ? view.leaseMs : quiet));
 };
 
@@ -304,7 +305,10 @@ const planJobs = ({ object, task, jobs, pods }: TaskView): TaskPlan => {
     const last = task.attempts.findLast(({ id }) => id === job.metadata.name);
     if (last?.end === undefined) return false;
     if (last.held === undefined && withdrawalReasons.includes(last.end.reason)) return true;
-    return isOwned(job, object) && findStartFailure(podOf(last, pods)) !== undefined;
+    const pod = podOf(last, pods);
+    // An ended task accepts no further attempt, so the pod's start gate would never open.
+    if (hasEnded(task) && pod !== undefined && classifyPod(pod).state === "Gated") return true;
+    return isOwned(job, object) && findStartFailure(pod) !== undefined;
   };
   const running = jobs.find((job) => isRunning(job) && isUnwanted(job));
   if (running !== undefined) return stop(running);

@@ -5,7 +5,6 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { installed } from "../../support/e2e/installation.ts";
 import {
   isLongRunning,
-  logStart,
   openWorkloads,
   probedApp,
   shell,
@@ -19,8 +18,6 @@ const lab = sharedNodes();
 beforeAll(() => installed(lab));
 const slowly = { timeout: 150_000, interval: 1000 };
 const spec = { initContainers: [shell("prepare", "true"), sidecar("proxy", 2)], containers: [probedApp] };
-/** Stops on loss, as `Report` requires. Its exit code 0 must not complete a task. */
-const watchingApp = shell("app", `${logStart}; while [ -e $FENCELINE_DIR/r/token ]; do sleep 1; done`);
 
 const modes = workloadKinds
   .flatMap((kind) => waits.map((wait) => ({ kind, wait })))
@@ -74,8 +71,7 @@ describe.concurrent("a lost lease", () => {
     "$kind with wait: $wait and on-loss: $onLoss",
     async ({ kind, wait, onLoss }, { expect }) => {
       await using ns = await openWorkloads(lab);
-      const containers = kind === "FencedTask" && onLoss === "Report" ? [watchingApp] : spec.containers;
-      await ns.create(kind, "work", { wait, "on-loss": onLoss }, { ...spec, containers });
+      await ns.create(kind, "work", { wait, "on-loss": onLoss }, spec);
       const token = await ns.token("work");
       await expect
         .poll(() => ns.log("work"), slowly)
