@@ -1,4 +1,4 @@
-/** A real Prometheus beside a real controller: every alert fires for its cause, and every panel has something to show. */
+/** Runs Prometheus against a controller to check that every alert fires and every dashboard panel has data. */
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { Pool } from "pg";
@@ -30,7 +30,7 @@ afterAll(async () => {
 const soon = { timeout: 30_000, interval: 500 };
 const targets = () => [leading(world), ...others].map(({ ops }) => new URL(ops).host);
 
-test("without metrics there is one alert, and with them none", async () => {
+test("fires FencelineMetricsMissing until metrics are scraped", async () => {
   await expect.poll(() => prometheus.firing(), soon).toEqual(["FencelineMetricsMissing"]);
   await world.guarded();
   await prometheus.read(targets());
@@ -43,7 +43,7 @@ test("the controller reports its leadership and its work queues", async () => {
   expect(queues).toEqual(expect.arrayContaining(["events", "fencedresources", "fencedtasks", "pods"]));
 });
 
-test("who waits for what is free is found, though no answer tells of it", async () => {
+test("alerts when a waiter is stuck on a free resource without any failed request", async () => {
   const guarded = await world.guarded();
   const { resource, namespace } = guarded;
   const stuck = await startController(world.cluster, { replica: "stuck" });
@@ -61,7 +61,7 @@ test("who waits for what is free is found, though no answer tells of it", async 
   await expect.poll(() => prometheus.firing(), soon).toEqual([]);
 });
 
-/** What brings each alert about. */
+/** Triggers each alert. */
 const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promise<void>> = {
   async FencelineNobodyGranted() {
     const { resource, namespace } = await world.guarded();
@@ -116,7 +116,7 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
       runEffect(pool, { resource: guarded.resource, token }, { name: "charge", id: "1" }, cut),
     ).rejects.toMatchObject({ code: "effect_unknown" });
     await pool.end();
-    // The controller looks when something moved there.
+    // Activity at the boundary triggers the controller's next check.
     await world.write(guarded, "1", "late");
   },
   async FencelineRefusalsRise() {
@@ -126,7 +126,7 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
   },
   async FencelineBoundaryClosed() {
     const { resource } = await world.guarded();
-    // Nobody can open what is closed any more.
+    // Prevent the controller from reopening the boundary.
     await world.sql("revoke execute on function fenceline.reopen from fenceline_issuer");
     await world.sql("update fenceline.mark set home = 'another server' where resource = $1", [resource]);
   },
@@ -138,7 +138,7 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
   },
 };
 
-/** One gives it back, the next one waits for it and renews. Resolves with its token. */
+/** Transfers the lease to a waiter, renews it and returns the new token. */
 const handOver = async ({ resource, namespace }: Guarded): Promise<bigint> => {
   const caller = await world.caller(namespace);
   const first = await caller.acquire(resource);
@@ -150,7 +150,7 @@ const handOver = async ({ resource, namespace }: Guarded): Promise<bigint> => {
   return BigInt(held.token);
 };
 
-test("each other alert fires for its cause", async () => {
+test("fires every remaining alert on its cause", async () => {
   const fired: string[] = [];
   for (const [name, cause] of Object.entries(causes)) {
     await cause();
@@ -159,7 +159,7 @@ test("each other alert fires for its cause", async () => {
   }
 }, 180_000);
 
-test("each panel of the dashboard has a value in each of its series", async () => {
+test("every dashboard query returns a value", async () => {
   const { panels } = JSON.parse(await readFile(path.join(chart, "dashboard.json"), "utf8"));
   for (const { title, targets } of panels)
     for (const { expr } of targets) {

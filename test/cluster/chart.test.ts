@@ -1,4 +1,4 @@
-/** The chart as platform teams use it: every value, below a parent chart, and with the values of an older one. */
+/** Tests the chart with every value, as a subchart, and with the values of older releases. */
 import { readFileSync } from "node:fs";
 import { cp, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -32,7 +32,7 @@ afterAll(() => rm(folder, { recursive: true, force: true }));
 const documents = (text: string): string[] =>
   text.split(/^---\n/m).filter((document) => /^kind:/m.test(document));
 
-/** What the API server says of objects; a dry run makes none of them. */
+/** Asserts that the API server accepts the objects in a dry run. */
 const accepted = async (objects: readonly string[]): Promise<void> => {
   const options = ["--server-side", "--force-conflicts", "--dry-run=server"];
   const said = await cluster.kubectl(["apply", ...options, "-f", "-"], { input: objects.join("---\n") });
@@ -67,7 +67,7 @@ const podValues: Record<string, ValueCase> = {
 };
 const clientCertificate = /keyFile: \/etc\/fenceline-database-client\/tls.key[^]*secretName: client/;
 
-/** Each value, what it is set to, and what is rendered of it. Others that it needs come along. */
+/** For each value: the test setting, the expected output and any other values it requires. */
 const values: Record<string, ValueCase> = {
   ...podValues,
   ...Object.fromEntries(
@@ -168,17 +168,17 @@ const values: Record<string, ValueCase> = {
   podAnnotations: [{ "example.com/scrape": "no" }, 'example.com/scrape: "no"'],
 };
 
-/** Paths of the values in a file; what is empty there is one value. */
+/** Lists the paths of all leaf values. An empty object counts as a leaf. */
 const paths = (value: unknown, at: string[] = []): string[] =>
   typeof value === "object" && value !== null && !Array.isArray(value) && Object.keys(value).length > 0
     ? Object.entries(value).flatMap(([name, child]) => paths(child, [...at, name]))
     : [at.join(".")];
 
-/** Kinds of projects that the test's API server does not have. */
+/** Matches third-party kinds whose CRDs are not installed on the test API server. */
 const isForeign = (document: string) =>
   /^apiVersion: (cert-manager\.io|monitoring\.coreos\.com)/m.test(document);
 
-test("every value has its effect, and the API server takes what comes of it", async () => {
+test("every value affects the manifests, and the API server accepts them", async () => {
   const documented: unknown = parse(readFileSync(path.join(chart, "values.yaml"), "utf8"));
   expect(Object.keys(values).toSorted()).toEqual(paths(documented).toSorted());
   const changed = new Set<string>();
@@ -197,7 +197,7 @@ test("every value has its effect, and the API server takes what comes of it", as
   await accepted([...base, ...changed]);
 }, 300_000);
 
-test("it works below a parent chart, which gives it global and enabled", async () => {
+test("works as a subchart that receives `global` and `enabled`", async () => {
   const parent = path.join(folder, "platform");
   await mkdir(path.join(parent, "charts"), { recursive: true });
   await cp(chart, path.join(parent, "charts/fenceline"), { recursive: true });
@@ -287,7 +287,7 @@ describe("the gateway", () => {
   const named = (found: ReturnType<typeof rendered>, kind: string) =>
     found.filter((object) => object.kind === kind && object.metadata.name.startsWith("fenceline-gateway"));
 
-  test("its configuration is one that it takes", () => {
+  test("renders a valid gateway configuration", () => {
     const upstreams = "gateway.allowedUpstreams={https://api.example,http://bank.shop.svc:8080/v1}";
     const [map] = named(rendered(upstreams, "watchNamespaces={shop}", "database.caSecret=a"), "ConfigMap");
     expect(gatewayConfig.parse(parse(map.data["config.yaml"]))).toMatchObject({
@@ -310,7 +310,7 @@ describe("the gateway", () => {
     expect(mounts("gateway.key=worker")).not.toContain("database-client");
   });
 
-  test("reads resources, asks who calls, and may do nothing else", () => {
+  test("has permission only to read resources and to authenticate and authorize callers", () => {
     const rights = (found: ReturnType<typeof rendered>) =>
       [...named(found, "ClusterRole"), ...named(found, "Role")].flatMap(({ metadata, rules }) =>
         rules.map(({ resources, verbs }: Record<string, string[]>) =>
@@ -330,7 +330,7 @@ describe("the gateway", () => {
     ]);
   });
 
-  test("reaches the ports of its upstreams, and what is added for the database", () => {
+  test("allows egress to upstream ports and the configured database port", () => {
     const upstreams =
       "gateway.allowedUpstreams={https://a.example,http://b.example/v1,http://[2001:db8::1]:8080}";
     const database = "networkPolicy.egress[0].ports[0].port=5432";
@@ -339,13 +339,13 @@ describe("the gateway", () => {
     expect(ports.map(({ port }: { port: number }) => port)).toEqual([53, 53, 443, 6443, 443, 80, 8080, 5432]);
   });
 
-  test("stays in the cluster's network when the others leave it for their API server", () => {
+  test("stays on the pod network when the controller uses hostNetwork", () => {
     const [{ spec }] = named(rendered("hostNetwork=true", "port=10250"), "Deployment");
     expect(spec.template.spec.hostNetwork).toBeUndefined();
     expect(spec.template.spec.containers[0].ports[0].containerPort).toBe(8443);
   });
 
-  test("runs as whoever OpenShift says, from the pinned image", () => {
+  test("uses the UID assigned by OpenShift and the pinned image", () => {
     const [{ spec }] = named(rendered("openshift=true", `image.digest=${digest}`), "Deployment");
     expect(spec.template.spec.securityContext).toEqual({
       runAsNonRoot: true,
@@ -355,7 +355,7 @@ describe("the gateway", () => {
   });
 });
 
-describe("values that cannot be meant are refused in one line", () => {
+describe("rejects invalid values", () => {
   test.each([
     [
       ["database.existingSecret=a", "database.caSecret=b", "database.caConfigMap=c"],

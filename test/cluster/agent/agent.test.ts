@@ -7,7 +7,7 @@ import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
 import { leaseOf, readyResource } from "../coordinator/support.ts";
 
-/** Of its own: a controller leads one cluster. */
+/** Dedicated cluster, because controllers elect one leader per cluster. */
 let cluster: Lab;
 collectOnFailure(() => cluster);
 let controller: Controller;
@@ -23,7 +23,7 @@ afterAll(async () => {
 });
 afterEach(endAgents);
 
-/** An agent as a pod called `who` would have it. */
+/** Starts an agent configured as the sidecar of the named pod. */
 const agentOf = async (
   resource: string,
   who: string,
@@ -42,8 +42,8 @@ const agentOf = async (
   });
 };
 
-describe("an agent and the coordinator", () => {
-  it("acquires and renews through the coordinator alone, and gives back within its 2 s on SIGTERM", async () => {
+describe("agent with a real coordinator", () => {
+  it("acquires and renews through the coordinator, and releases on SIGTERM", async () => {
     const resource = await readyResource(cluster, { lease: { durationSeconds: 3 } });
     const first = await agentOf(resource, "first");
     const { token } = await first.in("held");
@@ -56,7 +56,7 @@ describe("an agent and the coordinator", () => {
       .poll(() => second.get("/v1/holdings/orders").then(({ body }) => body["waitingFor"]))
       .toBeDefined();
     const start = second.probe("/startupz");
-    // Longer than a term: it lives by its renewals.
+    // Wait for a renewal.
     await expect
       .poll(async () => (await leaseOf(cluster, resource)).spec.renewTime, { timeout: 20_000 })
       .not.toBe(lease.spec.renewTime);

@@ -14,7 +14,7 @@ import { optedIn, settings } from "../../support/pods.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
 import { leaseOf, readyResource } from "../coordinator/support.ts";
 
-/** Of its own: a controller leads one cluster. */
+/** Dedicated cluster, because controllers elect one leader per cluster. */
 let cluster: Lab;
 collectOnFailure(() => cluster);
 let controller: Controller;
@@ -29,7 +29,7 @@ afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
 });
 
-/** A pod that opted in, which no kubelet will ever run, and a caller with its credential. */
+/** Creates an injected pod, which no kubelet runs, and returns a caller with its bearer token. */
 const podOf = async (resource: string, name: string, spec: object = {}): Promise<Caller> => {
   const [namespace = ""] = resource.split("/");
   await workerToken(cluster, namespace, "worker");
@@ -51,7 +51,7 @@ const podOf = async (resource: string, name: string, spec: object = {}): Promise
   return makeCaller({ server: controller.server, caFile: controller.caFile, bearer: bearer.trim() });
 };
 
-/** What its kubelet would report. */
+/** Writes the pod status in place of a kubelet. */
 const report = async (resource: string, name: string, status: object): Promise<void> => {
   const [namespace = ""] = resource.split("/");
   await cluster.kubectl([
@@ -111,8 +111,8 @@ it("keeps the lease while a sidecar drains, and reports that state only to the p
   await Promise.all([pod.close(), user.close()]);
 });
 
-describe("released from outside", () => {
-  it("when the app's containers have ended, though the agent never said so; the next grant comes at once", async () => {
+describe("release by the controller", () => {
+  it("releases the lease and grants the next waiter when the application containers have exited", async () => {
     const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
     const first = await podOf(resource, "first");
     const second = await podOf(resource, "second");
@@ -120,7 +120,7 @@ describe("released from outside", () => {
     await first.renew(resource, held);
     const waiting = second.acquire(resource, { waitMs: 30_000 });
 
-    // A phase alone proves nothing: a silent node's pods are given one too.
+    // The phase does not prove termination: pods on an unreachable node are also marked Failed.
     await report(resource, "first", { phase: "Failed" });
     await report(resource, "second", { phase: "Running" });
     expect((await first.renew(resource, held)).status).toBe(200);
@@ -134,7 +134,7 @@ describe("released from outside", () => {
     expect(late).toMatchObject({ status: 409, body: { code: "lost", reason: "released" } });
     expect((await first.release(resource, held)).body).toMatchObject({ released: false });
 
-    // A pod that vanished is no proof: its lease runs out.
+    // A force-deleted pod may still be running, so its lease must expire.
     const [namespace = ""] = resource.split("/");
     await cluster.kubectl(["delete", "pod", "second", "-n", namespace, "--force", "--grace-period=0"]);
     const third = await podOf(resource, "third");

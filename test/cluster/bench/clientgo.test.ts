@@ -3,7 +3,7 @@ import { buildPeer, Candidate, takeover } from "../../bench/clientgo/peer.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 
 const cluster = sharedCluster();
-/** Seconds: short, for a test. The bench takes the usual ones. */
+/** In seconds, shortened for the test. The benchmark uses the usual timings. */
 const timings = { lease: 3, deadline: 2, retry: 0.5 };
 let binary: string;
 
@@ -20,24 +20,24 @@ const options = async () => ({
 });
 
 describe("the client-go peer", () => {
-  it("hands over when its leader is told to end", async () => {
+  it("transfers leadership on SIGTERM", async () => {
     const { takeoverMs, workedOnMs } = await takeover("SIGTERM", await options(), 0);
     expect(takeoverMs).toBeGreaterThan(0);
     expect(workedOnMs).toBeUndefined();
   });
 
-  it("takes over a killed leader once its lease is over", async () => {
+  it("replaces a killed leader after its lease expires", async () => {
     const { takeoverMs } = await takeover("SIGKILL", await options(), 0);
     expect(takeoverMs).toBeGreaterThan(0);
   });
 
-  it("shows a stopped leader that wakes while another leads", async () => {
+  it("reports that a paused leader keeps working after it was replaced", async () => {
     const { takeoverMs, workedOnMs } = await takeover("SIGSTOP", await options(), 0);
     expect(takeoverMs).toBeGreaterThan(0);
     expect(workedOnMs).toBeGreaterThan(0);
   });
 
-  it("says what is wrong when it cannot start", async () => {
+  it("reports the cause of a startup failure", async () => {
     await using candidate = new Candidate({
       ...(await options()),
       kubeconfig: "/nowhere",

@@ -10,7 +10,7 @@ import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
 import { operatorKubeconfig } from "../../support/fenceline/operator.ts";
 
-/** Of its own: a controller leads one cluster. */
+/** Dedicated cluster, because controllers elect one leader per cluster. */
 let cluster: Lab;
 collectOnFailure(() => cluster);
 let controller: Controller;
@@ -26,7 +26,7 @@ afterAll(async () => {
 });
 afterEach(endAll);
 
-/** A namespace with one resource that is ready to be granted. */
+/** Creates a namespace with one ready resource. */
 const resourceIn = async (
   name: string,
   spec: object = { lease: { durationSeconds: 3 } },
@@ -85,8 +85,8 @@ interface State {
 const stateOf = async (namespace: string): Promise<State> =>
   JSON.parse((await cli(["get", `${namespace}/orders`, ...onCluster(), "-o", "json"])).stdout) as State;
 
-describe("two that fight for one resource", () => {
-  it("one works, the other waits, and takes over with a higher token when the first one ends", async () => {
+describe("exec under contention", () => {
+  it("the waiter takes over with a higher token when the holder exits", async () => {
     const namespace = await resourceIn("cli-fight");
     const first = await exec(namespace, "alice", worker);
     await first.says("works with");
@@ -110,7 +110,7 @@ describe("two that fight for one resource", () => {
     expect(await second.ended).toBe(143);
   });
 
-  it("one that was stopped for too long loses, learns it first, and stops its command", async () => {
+  it("a holder paused past its deadline loses the lease and stops its command", async () => {
     const namespace = await resourceIn("cli-stop");
     const first = await exec(namespace, "alice", worker);
     await first.says("works with");
@@ -124,7 +124,7 @@ describe("two that fight for one resource", () => {
     expect((await stateOf(namespace)).holderLabel).toBe("bob");
   });
 
-  it("one that may not wait is told who holds it: 121", async () => {
+  it("--no-wait reports the holder and exits 121", async () => {
     const namespace = await resourceIn("cli-busy");
     const first = await exec(namespace, "alice", worker);
     await first.says("works with");
@@ -133,7 +133,7 @@ describe("two that fight for one resource", () => {
     expect(second.stderr()).toMatch(/alice \(token \d+\) holds the lease since/);
   });
 
-  it("one that was taken away by force stops, and the reason is on record", async () => {
+  it("a force-release stops the command and records the reason", async () => {
     const namespace = await resourceIn("cli-force");
     const first = await exec(namespace, "alice", worker);
     await first.says("works with");
@@ -182,7 +182,7 @@ describe("exec with a kubeconfig and a service account", () => {
       ...command,
     ]);
 
-  it("asks for a token of that account and runs as it", async () => {
+  it("requests a bearer token for the service account and uses it", async () => {
     const namespace = await resourceIn("cli-account");
     await workerToken(cluster, namespace, "carol");
     const run = withAccount(namespace, ["sh", "-c", 'echo "works with $FENCELINE_TOKEN"']);
@@ -190,7 +190,7 @@ describe("exec with a kubeconfig and a service account", () => {
     expect(tokenOf(run)).toBeGreaterThan(0n);
   });
 
-  it("an account that is not there is one line and 124", async () => {
+  it("prints one line and exits 124 if the service account does not exist", async () => {
     const namespace = await resourceIn("cli-noaccount");
     const run = withAccount(namespace, ["true"]);
     expect(await run.ended).toBe(124);
@@ -200,13 +200,10 @@ describe("exec with a kubeconfig and a service account", () => {
   });
 });
 
-describe("bearers that are no good", () => {
+describe("invalid bearer tokens", () => {
   it.each<[string, (namespace: string) => Promise<string>]>([
-    [
-      "made for somebody else",
-      (namespace) => cluster.token({ namespace, sa: "dave", expirationSeconds: 600 }),
-    ],
-    ["no token at all", async () => "hello"],
+    ["wrong audience", (namespace) => cluster.token({ namespace, sa: "dave", expirationSeconds: 600 })],
+    ["malformed", async () => "hello"],
     ["too large", async () => "x".repeat(20_000)],
     [
       "expired",
@@ -215,7 +212,7 @@ describe("bearers that are no good", () => {
         return `${part({ alg: "RS256" })}.${part({ aud: ["fenceline"], exp: 1000 })}.${createHash("sha256").digest("base64url")}`;
       },
     ],
-  ])("%s: 124 or 123 and one line that does not repeat it", async (name, make) => {
+  ])("%s: exits 123 or 124 with one line that omits the bearer token", async (name, make) => {
     const namespace = await resourceIn(`cli-bearer-${name.replaceAll(/[^a-z]/g, "")}`);
     const token = await make(namespace);
     const file = join(cluster.kubeconfig, "..", `${namespace}.bad-token`);
@@ -238,7 +235,7 @@ describe("bearers that are no good", () => {
     expect(run.stderr()).not.toContain(token);
   });
 
-  it("one without rights, and a resource that is not there", async () => {
+  it("exits 124 for missing permissions or an unknown resource", async () => {
     const namespace = await resourceIn("cli-rights");
     const file = join(cluster.kubeconfig, "..", `${namespace}.token`);
     await writeFile(
@@ -256,7 +253,7 @@ describe("bearers that are no good", () => {
   });
 });
 
-describe("what people read", () => {
+describe("command output", () => {
   it("get -o json prints id, highest token, owner, expiry and the time of the last change", async () => {
     const namespace = await resourceIn("cli-json");
     expect(await stateOf(namespace)).toMatchObject({
@@ -286,7 +283,7 @@ describe("what people read", () => {
       .toContain("alice (expired)");
   });
 
-  it("describe says what Advisory is, and tells holder, conditions and transfers", async () => {
+  it("describe explains Advisory and shows the holder, conditions and transfers", async () => {
     const namespace = await resourceIn("cli-describe");
     const run = await exec(namespace, "alice", worker);
     await run.says("works with");
@@ -303,7 +300,7 @@ describe("what people read", () => {
     expect(text).toMatch(/\n +Ready +True +/);
   });
 
-  it("the flags of kubectl fence may stand before and after the verb", async () => {
+  it("kubectl fence accepts flags before and after the subcommand", async () => {
     const namespace = await resourceIn("cli-plugin");
     const before = await cli(["-n", namespace, ...onCluster(), "get"], { plugin: true });
     const after = await cli(["get", "-n", namespace, ...onCluster()], { plugin: true });
@@ -313,7 +310,7 @@ describe("what people read", () => {
     expect(byEnv).toMatchObject({ code: 0, stdout: expect.stringContaining("orders") });
   });
 
-  it("watch prints a hand-over line by line, and no renewal", async () => {
+  it("watch prints ownership changes and omits renewals", async () => {
     const namespace = await resourceIn("cli-watch");
     const watch = fenceline(["watch", `${namespace}/orders`, ...onCluster()]);
     await watch.says("orders");
@@ -340,7 +337,7 @@ describe("what people read", () => {
     expect(watch.stderr()).toBe("");
   });
 
-  it("watch -o json is a line of JSON each", async () => {
+  it("watch -o json prints one JSON object per line", async () => {
     const namespace = await resourceIn("cli-watchjson");
     const watch = fenceline(["watch", "-n", namespace, "-o", "json", ...onCluster()]);
     await watch.says("\n");
@@ -350,7 +347,7 @@ describe("what people read", () => {
     expect(JSON.parse(line)).toMatchObject({ resource: `${namespace}/orders` });
   });
 
-  it("crds can be applied as they are printed", async () => {
+  it("crds prints manifests that the API server accepts", async () => {
     const { stdout } = await cli(["crds", "--policies"]);
     const said = await cluster.kubectl(
       ["apply", "--server-side", "--force-conflicts", "--dry-run=server", "-f", "-"],
@@ -364,8 +361,8 @@ describe("what people read", () => {
   });
 });
 
-describe("what cannot be read", () => {
-  it("a resource that is not there: one line and 1", async () => {
+describe("read errors", () => {
+  it("prints one line and exits 1 for an unknown resource", async () => {
     const namespace = await cluster.namespace("cli-none");
     const said = await cli(["get", `${namespace}/orders`, ...onCluster()]);
     expect(said).toEqual({
@@ -380,7 +377,7 @@ describe("what cannot be read", () => {
   it.each<[string, string[], number]>([
     ["no file", ["--kubeconfig", "/no/such/file"], 2],
     ["no context", ["--kubeconfig", "KUBECONFIG", "--context", "nowhere"], 2],
-  ])("%s: one line and 2", async (_, flags, code) => {
+  ])("%s: prints one line and exits 2", async (_, flags, code) => {
     const said = await cli([
       "get",
       ...flags.map((flag) => (flag === "KUBECONFIG" ? cluster.kubeconfig : flag)),
@@ -389,7 +386,7 @@ describe("what cannot be read", () => {
     expect(said.stderr).toMatch(/^fenceline: kubeconfig [^\n]*\n$/);
   });
 
-  it("no rights: one line and 1", async () => {
+  it("prints one line and exits 1 for missing permissions", async () => {
     const kubeconfig = await cluster.credentials("cli-nobody");
     const said = await cli([
       "get",
@@ -404,7 +401,7 @@ describe("what cannot be read", () => {
     expect(said.stderr).toMatch(/^fenceline: [^\n]*fencedresources[^\n]*\n$/);
   });
 
-  it("nobody there: one line and 6", async () => {
+  it("prints one line and exits 6 if the API server is unreachable", async () => {
     const file = join(cluster.kubeconfig, "..", "cli-nobody-there");
     const text = await cluster.kubectl(["config", "view", "--minify", "--flatten", "--raw", "-o", "json"]);
     await writeFile(file, text.replaceAll(/https:\/\/127\.0\.0\.1:\d+/g, "https://127.0.0.1:1"));
@@ -449,7 +446,7 @@ describe("an operator with a client certificate", { timeout: 90_000 }, () => {
     });
   });
 
-  it("is told which role is missing", async () => {
+  it("gets an error that names the missing role", async () => {
     expect(await run(await cluster.credentials("bob"), "release", "default/orders", "--force")).toMatchObject(
       {
         code: 1,

@@ -1,4 +1,4 @@
-/** What usually goes wrong with an installation: doctor finds it, and its hint, run as it is printed, mends it. */
+/** Checks that doctor detects common installation problems, and that running each hint as printed fixes them. */
 import { execFile } from "node:child_process";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -31,8 +31,8 @@ let server: PostgresServer;
 let database: FencedDatabase;
 
 /**
- * Services have addresses of this machine, so that the API server reaches the process below at the one of the webhook. No
- * other address is left for it, also when it is made again.
+ * Uses loopback Service IPs so that the API server reaches the local controller through the webhook Service. All other
+ * IPs are taken, so that Service keeps its IP when it is recreated.
  */
 const startCluster = async () => {
   const services = "127.20.0.0/29,fd00:20::/112";
@@ -63,8 +63,7 @@ beforeAll(async () => {
   await cluster.kubectl(["wait", "--for=condition=Established", "crd", "--all", "--timeout=30s"]);
   const address = ["get", "service", "fenceline", "-n", system, "-o", "jsonpath={.spec.clusterIP}"];
   const host = await cluster.kubectl(address);
-  if (!host.startsWith("127."))
-    throw new Error(`the Service has the address ${host}, outside of this machine`);
+  if (!host.startsWith("127.")) throw new Error(`expected a loopback Service IP, got ${host}`);
   const name = `fenceline.${system}.svc`;
   controller = await startController(cluster, {
     config: {
@@ -76,7 +75,7 @@ beforeAll(async () => {
   shop = await cluster.namespace("doctor");
   await cluster.kubectl(["label", "namespace", shop, "pod-security.kubernetes.io/enforce=restricted"]);
   await cluster.apply(
-    // No node runs the Deployment's pods: the process above stands for them.
+    // No node runs the Deployment's pods; the local controller process replaces them.
     {
       apiVersion: "discovery.k8s.io/v1",
       kind: "EndpointSlice",
@@ -112,7 +111,7 @@ afterAll(async () => {
   await folder?.[Symbol.asyncDispose]();
 });
 
-/** All that is not ok. */
+/** Runs doctor and returns the checks that did not pass. */
 const diagnosis = async (...flags: string[]): Promise<CheckReport[]> => {
   const onCluster = ["--kubeconfig", cluster.kubeconfig, "--context", cluster.context];
   const { stdout, stderr } = await cli(["doctor", "-o", "json", ...flags, ...onCluster], {
@@ -142,8 +141,8 @@ const follow = async (found: readonly CheckReport[]) => {
 
 const within = { timeout: 30_000 };
 
-/** Of the controller, which looks again only after a while: the last test sees that it is content. */
-it("what a database lacks: guard, rights of the controller, of a worker. Each has the command that gives it", async () => {
+/** The controller notices these fixes only at its next periodic check, which the last test waits for. */
+it("prints commands that fix a missing guard and missing controller and worker privileges", async () => {
   await database.admin.query(`create role newcomer login; create role app login;
     create table stock (id int); create table shelf (id int); create table bin (id int);
     alter table stock owner to owner; alter table shelf owner to owner; alter table bin owner to owner;
@@ -186,20 +185,20 @@ it("what a database lacks: guard, rights of the controller, of a worker. Each ha
 it.each<[string, string, () => string]>([
   ["a worker without a Role", "FL009", () => `kubectl delete rolebinding workers -n ${shop}`],
   [
-    "a definition from before a field",
+    "an outdated CRD",
     "FL004",
     () =>
       `kubectl patch crd fencedresources.fenceline.dev --type=json -p '[{"op":"remove","path":"/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/observedGeneration"}]'`,
   ],
   [
-    "a policy that was switched off",
+    "a deleted policy binding",
     "FL005",
     () => "kubectl delete validatingadmissionpolicybinding leases.fenceline.dev",
   ],
-  ["a controller without its rights", "FL006", () => "kubectl delete clusterrolebinding fenceline-resources"],
+  ["missing controller permissions", "FL006", () => "kubectl delete clusterrolebinding fenceline-resources"],
   ["a Service that was deleted", "FL007", () => `kubectl delete service fenceline -n ${system}`],
   [
-    "a Service with an address where no replica is",
+    "a Service IP family without endpoints",
     "FL007",
     () =>
       `kubectl patch service fenceline -n ${system} --type=merge -p '{"spec":{"ipFamilyPolicy":"RequireDualStack"}}'`,
@@ -225,7 +224,7 @@ it.each<[string, string, () => string]>([
         `kubectl replace -f - --as=system:serviceaccount:${system}:fenceline-controller`,
       ].join(" | "),
   ],
-])("%s: %s names the command that mends it", async (_, code, spoil) => {
+])("%s: %s prints the command that fixes it", async (_, code, spoil) => {
   await shell(spoil());
   let found: CheckReport[] = [];
   const find = async () => (found = await troubles()).filter(({ result }) => result !== "unknown");
@@ -234,7 +233,7 @@ it.each<[string, string, () => string]>([
   await expect.poll(troubles, within).toEqual([]);
 });
 
-it("a node whose clock is wrong is found by its Lease, until it is set", async () => {
+it("detects clock skew from a node's Lease until the clock is corrected", async () => {
   const renew = (ms: number) =>
     cluster.apply({
       apiVersion: "coordination.k8s.io/v1",
@@ -250,7 +249,7 @@ it("a node whose clock is wrong is found by its Lease, until it is set", async (
   expect(await troubles()).toEqual([]);
 });
 
-it("a webhook that does not answer the API server is found", async () => {
+it("detects a webhook that times out", async () => {
   controller.child.kill("SIGSTOP");
   const found = await troubles();
   controller.child.kill("SIGCONT");
@@ -259,7 +258,7 @@ it("a webhook that does not answer the API server is found", async () => {
   ]);
 });
 
-it("whoever may not look is told so, and nothing is called well", async () => {
+it("reports checks as not checked when permissions are missing", async () => {
   const kubeconfig = await cluster.credentials("doctor-nobody");
   const said = await cli(["doctor", "--kubeconfig", kubeconfig, "--context", cluster.context]);
   expect(said.code).toBe(0);
@@ -267,11 +266,11 @@ it("whoever may not look is told so, and nothing is called well", async () => {
   expect(said.stdout.match(/^ {2}not checked /gm)).toHaveLength(15);
 });
 
-it("the bundle for a bug report has all that this cluster knows", async () => {
+it("support-bundle collects resources, Leases, sequences, events and configuration", async () => {
   const onCluster = ["--kubeconfig", cluster.kubeconfig, "--context", cluster.context];
   const { code, stdout, stderr } = await cli(["support-bundle", ...onCluster]);
   expect(code).toBe(0);
-  // Of the pods that no node runs.
+  // No node runs the controller pods, so their metrics are unavailable.
   expect(stderr).toMatch(/^(fenceline: not collected: metrics of fenceline-.*\n){2}$/);
   const { resources, leases, sequences, events, configuration } = parse(stdout);
   expect([resources.length, leases.length, sequences.length]).toEqual([4, 5, 4]);
@@ -279,5 +278,5 @@ it("the bundle for a bug report has all that this cluster knows", async () => {
   expect(configuration).toMatchObject({ namespace: system });
 });
 
-it("what the controller lacked in the database it has found since", () =>
+it("passes all checks once the controller has detected the database fixes", () =>
   expect.poll(() => diagnosis(), { timeout: 45_000 }).toEqual([]));

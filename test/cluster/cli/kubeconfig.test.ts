@@ -1,4 +1,4 @@
-/** A kubeconfig means what it means to kubectl: each row is asked of both, and the server says who came. */
+/** Runs the CLI and kubectl with each kubeconfig and compares the credentials that the server receives. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -25,13 +25,13 @@ const serving = makeCertificate({ commonName: "server", names, issuer: ca });
 const alice = makeCertificate({ commonName: "alice", issuer: ca });
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
-/** What a server on 127.0.0.1 saw of whoever asked first. */
+/** The first request that the local server received. */
 interface Seen {
   authorization?: string | undefined;
   certificate?: string | undefined;
   as?: string | undefined;
   groups?: string | undefined;
-  /** Proxies, and what they were asked for. */
+  /** Proxies that the request passed through, with their targets. */
   through: string[];
 }
 let came: Omit<Seen, "through"> | undefined;
@@ -101,9 +101,9 @@ afterAll(() => {
 });
 
 interface Row {
-  /** Of the cluster, beside its address and authority. */
+  /** Cluster settings in addition to the server URL and CA. */
   cluster?: object;
-  /** Left out: one with the token `a`. */
+  /** Defaults to a user with the bearer token `a`. */
   user?: object;
   env?: Record<string, string>;
   /** More files for KUBECONFIG, after the first. */
@@ -112,7 +112,7 @@ interface Row {
 
 const apiVersion = "client.authentication.k8s.io/v1";
 const told = join(folder, "told");
-/** A plugin in a folder beside the kubeconfig, named relatively. */
+/** An exec plugin with a path relative to the kubeconfig. */
 const plugin = (more: Record<string, unknown> = {}) => ({
   exec: { apiVersion, command: "./bin/login", interactiveMode: "Never", ...more },
 });
@@ -131,7 +131,7 @@ const forget = () => {
   rmSync(told, { force: true });
 };
 
-/** Who came, what the plugin was told, and what it told the person. */
+/** Returns the request that the server received, the plugin's input and the plugin's prompt. */
 const run = async (program: string, args: string[], env: Record<string, string>) => {
   forget();
   const child = spawn(program, args, {
@@ -156,12 +156,12 @@ const missing = { "certificate-authority-data": undefined };
 const rows: [name: string, row: () => Row, want: Partial<Seen> | "refused", asked?: string][] = [
   ["a token", () => ({}), bearer("a")],
   [
-    "a token and a file of one: the file",
+    "prefers tokenFile to token",
     () => ({ user: { token: "a", tokenFile: file("token", "b\n") } }),
     bearer("b"),
   ],
   [
-    "a token and a file that is not there: the token",
+    "falls back to token if tokenFile is missing",
     () => ({ user: { token: "a", tokenFile: "nowhere" } }),
     bearer("a"),
   ],
@@ -176,13 +176,13 @@ const rows: [name: string, row: () => Row, want: Partial<Seen> | "refused", aske
     { certificate: "alice" },
   ],
   [
-    "somebody else, with groups",
+    "impersonates a user and groups",
     () => ({ user: { token: "a", as: "bob", "as-groups": ["red", "blue"] } }),
     { ...bearer("a"), as: "bob", groups: "red, blue" },
   ],
   ["a plugin beside the kubeconfig", () => ({ user: plugin() }), bearer("of-plugin"), "log in as "],
   [
-    "a plugin with variables that wants to know the cluster",
+    "a plugin with env and provideClusterInfo",
     () => ({
       user: plugin({ provideClusterInfo: true, env: [{ name: "WHO", value: "carol" }] }),
       cluster: {
@@ -193,25 +193,25 @@ const rows: [name: string, row: () => Row, want: Partial<Seen> | "refused", aske
     bearer("of-plugin"),
     "log in as carol",
   ],
+  ["prefers a token to a plugin", () => ({ user: { token: "a", ...plugin() } }), bearer("a")],
   [
-    "a token and a plugin: nobody asks the plugin",
-    () => ({ user: { token: "a", ...plugin() } }),
-    bearer("a"),
-  ],
-  [
-    "a plugin that does not say whether it talks",
+    "rejects a plugin without interactiveMode",
     () => ({ user: plugin({ interactiveMode: undefined }) }),
     "refused",
   ],
-  ["a plugin that wants a terminal", () => ({ user: plugin({ interactiveMode: "Always" }) }), "refused"],
   [
-    "a plugin that answers in another version",
+    "rejects an interactive plugin without a terminal",
+    () => ({ user: plugin({ interactiveMode: "Always" }) }),
+    "refused",
+  ],
+  [
+    "rejects plugin output with another apiVersion",
     () => ({ user: plugin({ apiVersion: "client.authentication.k8s.io/v1beta1" }) }),
     "refused",
     "log in as ",
   ],
   [
-    "a proxy of the environment",
+    "uses HTTPS_PROXY",
     () => ({
       cluster: { server: api(443, "api.example.test") },
       env: { HTTPS_PROXY: `127.0.0.1:${ports.proxy}`, NO_PROXY: "example.test:80,.api.example.test" },
@@ -219,12 +219,12 @@ const rows: [name: string, row: () => Row, want: Partial<Seen> | "refused", aske
     { ...bearer("a"), through: ["http api.example.test:443"] },
   ],
   [
-    "a proxy of the environment, for this machine: none",
+    "ignores https_proxy for loopback addresses",
     () => ({ env: { https_proxy: `http://127.0.0.1:${ports.proxy}` } }),
     bearer("a"),
   ],
   [
-    "a proxy of the kubeconfig, whatever the environment exempts",
+    "uses proxy-url regardless of NO_PROXY",
     () => ({ cluster: { "proxy-url": `http://127.0.0.1:${ports.proxy}` }, env: { NO_PROXY: "*" } }),
     { ...bearer("a"), through: ["http 127.0.0.1:PORT"] },
   ],
@@ -233,19 +233,19 @@ const rows: [name: string, row: () => Row, want: Partial<Seen> | "refused", aske
     () => ({ cluster: { "proxy-url": `socks5://127.0.0.1:${ports.socks}` } }),
     { ...bearer("a"), through: ["socks5"] },
   ],
-  ["an authority that nobody knows", () => ({ cluster: missing }), "refused"],
+  ["rejects an unknown CA", () => ({ cluster: missing }), "refused"],
   [
-    "an authority that the machine trusts",
+    "trusts a system CA",
     () => ({ cluster: missing, env: { SSL_CERT_FILE: file("ca.crt", ca.cert) } }),
     bearer("a"),
   ],
   [
-    "plain http: nothing that is worth hiding",
+    "sends no credentials over plain HTTP",
     () => ({ cluster: { ...missing, server: `http://127.0.0.1:${ports.plain}` }, user: { token: "a" } }),
     {},
   ],
   [
-    "several files: the first has the word",
+    "gives the first of several files precedence",
     () => ({
       more: { users: [{ name: "u", user: { token: "b" } }], "current-context": "other" },
       env: { KUBECONFIG: "nowhere:config:more" },

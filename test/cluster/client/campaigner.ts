@@ -1,4 +1,4 @@
-/** Leads until it is killed: `campaigner.ts NAMESPACE/NAME ACCESS`. Prints each token that it leads with. */
+/** Usage: `campaigner.ts NAMESPACE/NAME ACCESS`. Campaigns until killed and prints the token of each leadership. */
 import { lead } from "../../../src/client/election.ts";
 import { connect, type ConnectOptions } from "../../../src/client/holding.ts";
 

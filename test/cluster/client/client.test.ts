@@ -22,7 +22,7 @@ import { pathOf } from "../../support/fenceline/caller.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
 import { callerFor, leaseOf, readyResource } from "../coordinator/support.ts";
 
-/** Of its own: a controller leads one cluster. */
+/** Dedicated cluster, because controllers elect one leader per cluster. */
 let cluster: Lab;
 collectOnFailure(() => cluster);
 let controller: Controller;
@@ -71,14 +71,14 @@ const force = async (resource: string): Promise<void> => {
 
 const failureOf = (work: Promise<unknown>): Promise<unknown> =>
   work.then(
-    (value) => `no failure, but ${String(value)}`,
+    (value) => `expected a failure, got ${String(value)}`,
     (error: unknown) => error,
   );
 
 const aborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 
-it("acquires, renews, gives back, and the next one has a higher token", async () => {
+it("acquires, renews and releases, and the next holder gets a higher token", async () => {
   const resource = await readyResource(cluster, { lease: { durationSeconds: 5 } });
   const client = await clientFor(resource);
   const holding = await acquire(client, resource, { label: "import job" });
@@ -94,7 +94,7 @@ it("acquires, renews, gives back, and the next one has a higher token", async ()
   expect((await leaseOf(cluster, resource)).spec.holderIdentity ?? "").toBe("");
 });
 
-it("a right that an operator takes away aborts the work, and its success does not count", async () => {
+it("a force-release aborts the work and discards its result", async () => {
   const resource = await readyResource(cluster);
   const client = await clientFor(resource);
   const begun = Promise.withResolvers<void>();
@@ -113,7 +113,7 @@ it("a right that an operator takes away aborts the work, and its success does no
   expect(exitCodeOf(error)).toBe(4);
 });
 
-it("says what is refused", async () => {
+it("throws HoldRefused for an unknown resource", async () => {
   const resource = await readyResource(cluster);
   const client = await clientFor(resource);
   const error = await failureOf(acquire(client, resource.replace(/orders$/, "nothing")));
@@ -121,7 +121,7 @@ it("says what is refused", async () => {
   expect(exitCodeOf(error)).toBe(1);
 });
 
-/** A process of its own that campaigns; resolves with its token once it leads. */
+/** Starts a candidate process and resolves with its token once it is the leader. */
 const campaigner = async (resource: string): Promise<{ child: ChildProcess; token: bigint }> => {
   const child = spawn(
     process.execPath,
@@ -133,7 +133,7 @@ const campaigner = async (resource: string): Promise<{ child: ChildProcess; toke
   return { child, token: BigInt(String(line)) };
 };
 
-it("the leader's process dies, and who waits leads with a higher token", async () => {
+it("a waiter becomes leader with a higher token when the leader's process dies", async () => {
   const resource = await readyResource(cluster, { lease: { durationSeconds: 3 } });
   const first = await campaigner(resource);
   const client = await clientFor(resource);
@@ -151,7 +151,7 @@ it("the leader's process dies, and who waits leads with a higher token", async (
   first.child.kill("SIGKILL");
   await expect.poll(() => tokens.length, { timeout: 40_000 }).toBe(1);
   expect(tokens[0]).toBeGreaterThan(first.token);
-  // Taken away, it campaigns again; at the end it gives back.
+  // The candidate campaigns again after a force-release, and releases the lease when stopped.
   await force(resource);
   await expect.poll(() => tokens.length, { timeout: 40_000 }).toBe(2);
   expect(tokens[1]).toBeGreaterThan(tokens[0] ?? 0n);

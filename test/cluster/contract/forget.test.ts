@@ -22,7 +22,7 @@ kubeForgetContract("real", async () => {
     admin,
     us: admin,
     namespace: () => lab.namespace("contract"),
-    // What a server has seen since it started is all that it can tell of.
+    // A restart discards the API server's watch history.
     async forget() {
       await lab.apiserver.stop();
       await lab.apiserver.start();

@@ -1,4 +1,4 @@
-/** The API server as Fenceline's own service account sees it: with its rights and no others, behind a counting proxy. */
+/** API server access with only the controller's service account permissions, through a proxy that counts requests. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * The controller on a real API server, under the policies and as the service account that it is installed with. In a
- * cluster of its own: other tests run whole controllers, which would help along.
+ * Tests the controller on a real API server with the shipped admission policies and service account. The cluster is
+ * dedicated, because controllers from other tests would reconcile the same objects.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { FencedResource } from "../../../src/api/fenced-resource.ts";
@@ -20,9 +20,9 @@ import { enforced } from "../policies/support.ts";
 import { type Account, asController } from "./account.ts";
 
 let lab: Lab;
-/** The controller's way to the API server, where its requests are counted. */
+/** The controller's API server connection, which counts its requests. */
 let account: Account;
-/** The coordinator's, or rather that of whoever acts as it. */
+/** The connection that the test uses to act as the coordinator. */
 let other: Account;
 let events: EventRecorder;
 let controller: ControllerProcess;
@@ -90,7 +90,7 @@ const apply = async (spec: object = {}) => {
   await lab.apply(resource(namespace, "orders", spec));
 };
 
-/** Reasons and notes of the events on the resource, as they happened. */
+/** Returns the namespace's events in order. */
 const story = async (): Promise<{ reason: string; note: string }[]> => {
   const list = JSON.parse(
     await lab.kubectl(["get", "events.v1.events.k8s.io", "-n", namespace, "-o", "json"]),
@@ -98,7 +98,7 @@ const story = async (): Promise<{ reason: string; note: string }[]> => {
   const order = (item: (typeof list.items)[number]) => Number(item.metadata.resourceVersion);
   return list.items.toSorted((a, b) => order(a) - order(b));
 };
-/** How often the controller writes something of this namespace, or to a sequence, from now on. */
+/** Starts counting the controller's writes to this namespace and to FencedSequences. */
 const countWrites = () =>
   account.proxy.fault(
     {
@@ -111,8 +111,8 @@ const countWrites = () =>
 
 const reasons = async () => (await story()).map(({ reason }) => reason);
 
-describe("what people see", () => {
-  test("kubectl get, describe and events tell of a hand-over without a manual", async () => {
+describe("status and events", () => {
+  test("kubectl get, describe and events show an ownership transfer", async () => {
     await apply();
     await ready();
     const orders = actor();
@@ -154,7 +154,7 @@ describe("what people see", () => {
     });
   });
 
-  test("an expired, untaken holder is shown as such and recorded once", async () => {
+  test("shows an expired holder without a successor and records one event", async () => {
     await apply({ lease: { durationSeconds: 3, renewIntervalSeconds: 1 } });
     await ready();
     await actor().grant(alice, named("worker-a"));
@@ -166,7 +166,7 @@ describe("what people see", () => {
     expect((await reasons()).filter((reason) => reason === "LeaseExpired")).toHaveLength(1);
   });
 
-  test("suspended, and ready again", async () => {
+  test("reports Suspended, then Ready after resuming", async () => {
     await apply({ suspend: true });
     await expect
       .poll(() => condition("Ready"), eventually)
@@ -176,7 +176,7 @@ describe("what people see", () => {
     expect((await read()).status?.observedGeneration).toBe((await read()).metadata.generation);
   });
 
-  test("a floor raises the sequence, and is recorded", async () => {
+  test("raises the sequence to the floor and records an event", async () => {
     await apply();
     await ready();
     await apply({ tokens: { floor: "5000" } });
@@ -186,8 +186,8 @@ describe("what people see", () => {
   });
 });
 
-describe("the Lease deleted while held", () => {
-  test("ten times: made anew without a holder, every token higher than all before", async () => {
+describe("Lease deleted while held", () => {
+  test("recreates the Lease without a holder, and tokens increase across ten deletions", async () => {
     await apply();
     await ready();
     const orders = actor();
@@ -207,8 +207,8 @@ describe("the Lease deleted while held", () => {
   });
 });
 
-describe("made again", () => {
-  test("the resource: no finalizer holds it up, and tokens go on", async () => {
+describe("deletion and recreation", () => {
+  test("a resource has no finalizer, and tokens keep increasing after it is recreated", async () => {
     await apply();
     await ready();
     const before = await actor().grant(alice);
@@ -220,7 +220,7 @@ describe("made again", () => {
     expect(await actor().grant(bob)).toBeGreaterThan(before);
   });
 
-  test("the namespace: it ends with all that is in it, and tokens go on", async () => {
+  test("tokens keep increasing after the namespace is recreated", async () => {
     await apply();
     await ready();
     const before = await actor().grant(alice);
@@ -231,7 +231,7 @@ describe("made again", () => {
     expect(await actor().grant(bob)).toBeGreaterThan(before);
   });
 
-  test("the sequence forced away with the Lease: not ready until a floor is given", async () => {
+  test("requires a floor after both the sequence and the Lease are deleted", async () => {
     await apply();
     await ready();
     await actor().grant(alice);
@@ -253,11 +253,11 @@ describe("made again", () => {
   });
 });
 
-describe("a restore of etcd", () => {
-  test("is noticed by the watch: the sequence goes above everything seen", { timeout: 180_000 }, async ({
-    onTestFinished,
-  }) => {
-    // It remembers a restore for as long as it runs: even a new resource would start with a safety jump.
+describe("etcd restore", () => {
+  test("detects the restore from the watch and raises the sequence above all observed tokens", {
+    timeout: 180_000,
+  }, async ({ onTestFinished }) => {
+    // Restart the controller: after detecting a restore, it applies a safety jump even to new resources.
     onTestFinished(async () => {
       await end();
       begin();
@@ -284,8 +284,8 @@ describe("a restore of etcd", () => {
   });
 });
 
-describe("names that clash", () => {
-  test("a foreign Lease of our name stays as it is, and is named", async () => {
+describe("name conflicts", () => {
+  test("reports a foreign Lease with the same name and leaves it unchanged", async () => {
     const foreign = {
       apiVersion: "coordination.k8s.io/v1",
       kind: "Lease",
@@ -302,7 +302,7 @@ describe("names that clash", () => {
     expect(await leaseOf()).toEqual(before);
   });
 
-  test("one that nobody holds is adopted under the policies", async () => {
+  test("adopts an existing Lease without a holder under the admission policies", async () => {
     const free = {
       apiVersion: "coordination.k8s.io/v1",
       kind: "Lease",
@@ -315,7 +315,7 @@ describe("names that clash", () => {
     expect(await actor().grant(alice)).toBe(1n);
   });
 
-  test("two names of 253 characters with a common start, and one name in two namespaces", async () => {
+  test("distinguishes 253-character names with a common prefix, and the same name in two namespaces", async () => {
     const long = "a".repeat(240);
     const elsewhere = await lab.namespace("shop");
     const pairs: [string, string][] = [
@@ -335,8 +335,8 @@ describe("names that clash", () => {
   });
 });
 
-describe("what it costs", () => {
-  test("a quiet held resource: renewals, and not one write of the controller", async () => {
+describe("API writes", () => {
+  test("writes nothing while a holder only renews", async () => {
     await apply({ lease: { durationSeconds: 3, renewIntervalSeconds: 1 } });
     await ready();
     const orders = actor();
@@ -356,7 +356,7 @@ describe("what it costs", () => {
     expect(writes.hits).toBe(0);
   });
 
-  test("many unchanged resources at a start: 0 writes", { timeout: 300_000 }, async () => {
+  test("writes nothing at startup for many unchanged resources", { timeout: 300_000 }, async () => {
     const count = process.env["FENCELINE_LONG"] === undefined ? 200 : 1000;
     const names = Array.from({ length: count }, (_, index) => `r${index}`);
     await lab.apply(...names.map((name) => resource(namespace, name)));

@@ -1,4 +1,4 @@
-/** An installation that serves some namespaces, with a Role in each and none for the cluster's. */
+/** Tests an installation limited to some namespaces, with a Role in each instead of the ClusterRole. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { systemAccount, systemNamespace } from "../../../src/api/names.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
@@ -7,7 +7,7 @@ import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Controller, install, startController } from "../../support/fenceline/install.ts";
 import { callerFor } from "../coordinator/support.ts";
 
-/** Of its own: what the rest of the cluster grants to the controller is taken away. */
+/** Dedicated cluster, because the test removes the controller's cluster-wide permissions. */
 let lab: Lab;
 const controllers: Controller[] = [];
 const served = ["shop", "depot"];
@@ -70,7 +70,7 @@ const acquire = async (controller: Controller, resource: string) => {
   }
 };
 
-test("watchNamespaces: served are those, with Roles alone, and one that goes takes no other with it", async () => {
+test("serves only watchNamespaces using Roles, and tolerates deletion of one namespace", async () => {
   const granted = { status: 200, body: { token: "1" } };
   const first = await start("controller-0");
   for (const namespace of served) expect(await acquire(first, await ready(namespace))).toMatchObject(granted);

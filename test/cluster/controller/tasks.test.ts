@@ -1,6 +1,6 @@
 /**
- * The controller of tasks on a real API server, under the policies and as the service account that it is installed with.
- * Nobody there runs Jobs: what their pods would say, the test says.
+ * Tests the task controller on a real API server with the shipped admission policies and service account. Jobs do not
+ * run, so the test sends the updates that their pods would send.
  */
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { FencedTask } from "../../../src/api/fenced-task.ts";
@@ -66,7 +66,7 @@ const lead = (...leaders: Account[]) => {
   };
 };
 
-test("two leaders see one task in the same moment: one attempt, one Job", async () => {
+test("creates one attempt and one Job when two leaders reconcile a task concurrently", async () => {
   await using _ = lead(...accounts);
   const write = { verb: "update", resource: "fencedtasks/status" } as const;
   const held = accounts.map(({ proxy }) => proxy.hold(write, { times: 1 }));
@@ -78,7 +78,7 @@ test("two leaders see one task in the same moment: one attempt, one Job", async 
   expect(await lab.kubectl(["get", "ft", "-n", namespace])).toMatch(/import\s+Pending\s+Created\s+1\s/);
 });
 
-test("an attempt over its time: failed, and its Job is told to end", async () => {
+test("fails an attempt that exceeds its deadline and stops its Job", async () => {
   const [account] = accounts;
   if (account === undefined) throw new Error("no account");
   await using _ = lead(account);
@@ -113,7 +113,7 @@ test("an attempt over its time: failed, and its Job is told to end", async () =>
   await expect.poll(jobs, eventually).toMatchObject([{ spec: { activeDeadlineSeconds: 1 } }]);
 });
 
-test("a Job that the API server refuses is told in its words, in status and event", async () => {
+test("reports the API server's error in the status when a Job is rejected", async () => {
   await using _ = lead(...accounts.slice(0, 1));
   await lab.apply(taskOf("import", { jobTemplate: { spec: { template: { spec: {} } } } }));
   const refusal = expect.stringContaining("spec.template.spec.containers: Required value");
@@ -126,7 +126,7 @@ test("a Job that the API server refuses is told in its words, in status and even
   await expect.poll(names, eventually).toEqual(["import-1"]);
 });
 
-test("twenty tasks: three writes for each", async () => {
+test("makes three writes for each of twenty tasks", async () => {
   const count = 20;
   const [account] = accounts;
   account?.proxy.reset();

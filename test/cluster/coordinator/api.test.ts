@@ -13,7 +13,7 @@ import { type Caller, heldBy, makeCaller, pathOf } from "../../support/fenceline
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
 import { callerFor, leaseOf, readyResource } from "./support.ts";
 
-/** Of its own: controllers elect one leader per cluster, and these are killed. */
+/** Dedicated cluster, because controllers elect one leader per cluster and these tests kill them. */
 let cluster: Lab;
 collectOnFailure(() => cluster);
 let controller: Controller;
@@ -120,8 +120,8 @@ describe("the shipped holder", () => {
   });
 });
 
-describe("the life of a right", () => {
-  it("grants, renews, releases, and grants the next one a higher token", async () => {
+describe("lease lifecycle", () => {
+  it("grants, renews and releases, then grants a higher token", async () => {
     const mine = await readyResource(cluster);
     const caller = await callerFor(cluster, controller, mine);
     const first = await caller.acquire(mine, { label: "first" });
@@ -151,7 +151,7 @@ describe("the life of a right", () => {
     await caller.close();
   });
 
-  it("gives the same grant to the same attempt, and none to one that has ended", async () => {
+  it("repeats the grant for the same attempt and rejects an attempt that has ended", async () => {
     const mine = await readyResource(cluster);
     const caller = await callerFor(cluster, controller, mine);
     const attempt = randomUUID();
@@ -166,7 +166,7 @@ describe("the life of a right", () => {
     await caller.close();
   });
 
-  it("keeps an attempt to the identity that made it", async () => {
+  it("denies use of an attempt by another identity", async () => {
     const mine = await readyResource(cluster);
     const [alice, bob] = [
       await callerFor(cluster, controller, mine, "alice"),
@@ -183,7 +183,7 @@ describe("the life of a right", () => {
     await Promise.all([alice.close(), bob.close()]);
   });
 
-  it("writes what other tools read, with the names of the contract", async () => {
+  it("writes the documented Lease fields and annotations", async () => {
     const mine = await readyResource(cluster, { lease: { durationSeconds: 30 } });
     const caller = await callerFor(cluster, controller, mine);
     const held = await caller.acquire(mine, { label: "import job" });
@@ -205,7 +205,7 @@ describe("the life of a right", () => {
     await caller.close();
   });
 
-  it("takes away by force, for those who may, and says so to the holder", async () => {
+  it("force-releases only for authorized callers and reports it to the holder", async () => {
     const mine = await readyResource(cluster);
     const caller = await callerFor(cluster, controller, mine);
     const held = heldBy(await caller.acquire(mine));
@@ -232,7 +232,7 @@ describe("the life of a right", () => {
     await Promise.all([caller.close(), operator.close()]);
   });
 
-  it("answers many renewals in one call, each by itself", async () => {
+  it("returns an independent result for each renewal in a batch", async () => {
     const mine = await readyResource(cluster);
     const caller = await callerFor(cluster, controller, mine);
     const held = heldBy(await caller.acquire(mine));
@@ -250,7 +250,7 @@ describe("the life of a right", () => {
     await caller.close();
   });
 
-  it("tells the state, with the five items of an acquisition record", async () => {
+  it("returns the resource, highest token, holder, expiry and update time", async () => {
     const mine = await readyResource(cluster);
     const caller = await callerFor(cluster, controller, mine);
     const held = await caller.acquire(mine);
@@ -269,17 +269,17 @@ describe("the life of a right", () => {
   });
 });
 
-describe("who may not come in", () => {
+describe("authentication and authorization", () => {
   const ask = (bearer: string) => asCaller(bearer).acquire(resource);
 
-  it("refuses a bearer for another audience, one that nobody issued, and one that is too long", async () => {
+  it("rejects a bearer token that has the wrong audience, is forged or is too long", async () => {
     const [namespace = ""] = resource.split("/");
     const foreign = await cluster.token({ namespace, sa: "worker" });
     for (const bearer of [foreign, "made-up", "x".repeat(9000)])
       expect(await ask(bearer)).toMatchObject({ status: 401, body: { code: "unauthenticated" } });
   });
 
-  it("refuses who has no right to the verb, and tells which", async () => {
+  it("denies a caller without permission and names the missing verb", async () => {
     expect(await ask(await bearerFor("stranger"))).toMatchObject({
       status: 403,
       body: {
@@ -289,7 +289,7 @@ describe("who may not come in", () => {
     });
   });
 
-  it("records it on the pod, where people look", async () => {
+  it("records a denial as an event on the pod", async () => {
     const [namespace = ""] = resource.split("/");
     await bearerFor("newcomer");
     await cluster.apply({
@@ -308,27 +308,27 @@ describe("who may not come in", () => {
   });
 });
 
-describe("bad input gets one clear line, and changes nothing", () => {
+describe("rejects invalid input with a one-line error and no changes", () => {
   const path = () => `${pathOf(resource)}/acquire`;
   const attempt = randomUUID();
   const json = (value: unknown) => ({ raw: JSON.stringify(value) });
 
   it.each([
-    ["no JSON", { raw: "{" }, "invalid_request", "body"],
+    ["invalid JSON", { raw: "{" }, "invalid_request", "body"],
     ["an empty body", { raw: "" }, "invalid_request", "body"],
     ["a list", json([]), "invalid_request", "body"],
     [
-      "another type",
+      "an unsupported content type",
       { raw: "a=b", headers: { "content-type": "application/x-www-form-urlencoded" } },
       "invalid_request",
       "body",
     ],
     ["no attempt", json({}), "invalid_request", "attempt"],
-    ["an attempt that is no UUID", json({ attempt: "1" }), "invalid_request", "attempt"],
+    ["an attempt that is not a UUID", json({ attempt: "1" }), "invalid_request", "attempt"],
     ["an unknown field", json({ attempt, wait: 1 }), "invalid_request", "wait"],
     ["a token that a caller proposes", json({ attempt, token: "42" }), "invalid_request", "token"],
     ["a wait that is too long", json({ attempt, waitMs: 30_001 }), "invalid_request", "waitMs"],
-    ["a wait that is no number", json({ attempt, waitMs: "5" }), "invalid_request", "waitMs"],
+    ["a non-numeric waitMs", json({ attempt, waitMs: "5" }), "invalid_request", "waitMs"],
     ["control characters in a label", json({ attempt, label: "a\u001b[31mb" }), "invalid_request", "label"],
     ["a label that is too long", json({ attempt, label: "x".repeat(129) }), "invalid_request", "label"],
   ])("%s", async (_case, more, code, field) => {
@@ -353,7 +353,7 @@ describe("bad input gets one clear line, and changes nothing", () => {
     },
   );
 
-  it("a number where a decimal string belongs, so that nothing is ever rounded", async () => {
+  it("a token sent as a JSON number, which could be rounded", async () => {
     const answer = await worker.post(`${pathOf(resource)}/renew`, undefined, {
       raw: `{"attempt":"${attempt}","token":9007199254740993}`,
     });
@@ -361,23 +361,23 @@ describe("bad input gets one clear line, and changes nothing", () => {
   });
 
   it.each([
-    ["a resource that is not there", "nope", 404, "unknown_resource"],
+    ["an unknown resource", "nope", 404, "unknown_resource"],
     ["a name of 254 characters", "x".repeat(254), 400, "invalid_request"],
     ["a name in capitals", "Orders", 400, "invalid_request"],
-    ["a path that tries to leave", "..%2F..%2Fsecrets", 400, "invalid_request"],
+    ["path traversal", "..%2F..%2Fsecrets", 400, "invalid_request"],
   ])("%s", async (_case, name, status, code) => {
     const [namespace = ""] = resource.split("/");
     const answer = await worker.post(`/v1/namespaces/${namespace}/resources/${name}/acquire`, { attempt });
     expect(answer).toMatchObject({ status, body: { code } });
   });
 
-  it("another path, another method", async () => {
+  it("an unknown path or method", async () => {
     expect(await worker.get("/v2")).toMatchObject({ status: 404, body: { code: "unknown_path" } });
     expect(await worker.get(path())).toMatchObject({ status: 404, body: { code: "unknown_path" } });
   });
 });
 
-it("serves a certificate that a Secret holds, with the rights that its role gives", async () => {
+it("serves a certificate from a Secret using the shipped Role", async () => {
   const other = await startController(cluster, { replica: "secret", secret: "fenceline-tls" });
   const caller = await callerFor(cluster, other, resource);
   expect(await caller.get(pathOf(resource))).toMatchObject({ status: 200, body: { resource } });
@@ -386,7 +386,7 @@ it("serves a certificate that a Secret holds, with the rights that its role give
 });
 
 describe("health and metrics", () => {
-  it("is ready, and every metric of the contract is there from the start", async () => {
+  it("reports ready and exposes the documented metrics", async () => {
     expect(await (await fetch(`${controller.ops}/readyz`)).text()).toContain("[+] leases");
     const text = await (await fetch(`${controller.ops}/metrics`)).text();
     for (const series of [
@@ -404,7 +404,7 @@ describe("health and metrics", () => {
     expect(Number(expiry)).toBeGreaterThan(Date.now() / 1000);
   });
 
-  it("logs resource and trace, and no bearer", async () => {
+  it("never logs bearer tokens", async () => {
     const bearer = await bearerFor("worker");
     await asCaller(bearer).acquire(resource);
     expect(controller.log.join("\n")).not.toContain(bearer);

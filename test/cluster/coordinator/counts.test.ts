@@ -1,4 +1,4 @@
-/** What the protocol costs, counted between the coordinator and the API server. */
+/** Counts the coordinator's requests to the API server. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startApi } from "../../harness/local-cluster/api.ts";
@@ -10,7 +10,7 @@ import type { Call } from "../../harness/fault-proxy/call.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
 import { behindProxy, callerFor, readyResource } from "./support.ts";
 
-/** Of its own: controllers elect one leader per cluster, and these are killed. */
+/** Dedicated cluster, because controllers elect one leader per cluster and these tests kill them. */
 let cluster: Lab;
 collectOnFailure(() => cluster);
 let proxies: HttpProxy[];
@@ -18,8 +18,8 @@ let replicas: Controller[];
 let callers: Caller[];
 
 /**
- * Everything that `proxies` let through for one resource from now on, but lists and watches. The election's Lease lives
- * elsewhere and is not counted; sequences are cluster-scoped, so tests that count them run alone.
+ * Starts recording requests for one namespace, except lists and watches. The leader election Lease is in another
+ * namespace and is not counted. Sequences are cluster-scoped, so tests that count them must run alone.
  */
 const record = (namespace: string): string[] => {
   const calls: string[] = [];
@@ -35,7 +35,7 @@ const record = (namespace: string): string[] => {
   return calls;
 };
 
-/** Mirrors and events are off the path of a call, and counted apart. */
+/** Status updates and events are asynchronous and counted separately. */
 const aside = /fencedresources\/status$|events$/;
 const protocol = (calls: readonly string[]) => calls.filter((call) => !aside.test(call));
 const tally = (calls: readonly string[]): Record<string, number> => {
@@ -62,7 +62,7 @@ afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
 });
 
-/** A resource that only these tests use, and a caller for each replica whose verdicts are warm. */
+/** Creates a resource and one caller per replica, and warms the authorization caches. */
 const warm = async (spec: object = {}) => {
   const resource = await readyResource(cluster, spec);
   callers = await Promise.all(replicas.map((replica) => callerFor(cluster, replica, resource)));
@@ -74,7 +74,7 @@ const warm = async (spec: object = {}) => {
   return resource;
 };
 
-/** What follows is recorded once the leader has said what it had to say about what came before. */
+/** Starts recording once the leader has finished its writes for earlier operations. */
 const quietRecord = async (resource: string): Promise<string[]> => {
   const calls = record(resource.split("/")[0] ?? "");
   let before = -1;
@@ -98,8 +98,8 @@ const firstCaller = (): Caller => {
   return caller;
 };
 
-describe("requests on the path of a call", () => {
-  it("acquire, token included, renew and release are one Lease write each, and nothing else", async () => {
+describe("API server requests per operation", () => {
+  it("acquire, renew and release each need exactly one Lease write", async () => {
     const resource = await warm();
     const caller = firstCaller();
     const calls = await quietRecord(resource);
@@ -135,11 +135,11 @@ describe("requests on the path of a call", () => {
     } = tally(protocol(calls));
     expect(leases).toBe(2 * acquires);
     expect(sequences).toBeLessThanOrEqual(Math.ceil(acquires / 64) + 1);
-    // Who calls and what they may is asked for again once a minute.
+    // Authentication and authorization reviews are repeated once a minute.
     expect(Object.keys(others).filter((what) => !what.endsWith("reviews"))).toEqual([]);
   }, 300_000);
 
-  it("of 40 contenders on two replicas one wins, and no loser costs more than one request", async () => {
+  it("grants one of 40 contenders on two replicas, with at most one request per loser", async () => {
     const resource = await warm();
     const contenders = 40;
     const calls = await quietRecord(resource);
@@ -152,16 +152,16 @@ describe("requests on the path of a call", () => {
     expect(protocol(calls).length - 1).toBeLessThanOrEqual(contenders - 1);
   });
 
-  it("a held resource costs its renewals and nothing more, over three intervals", async () => {
+  it("a held resource causes only renewal writes over three intervals", async () => {
     const resource = await warm({ lease: { durationSeconds: 9, renewIntervalSeconds: 2 } });
     const caller = firstCaller();
-    // The other replica has just released it: this one may not have seen that yet.
+    // This replica may not have observed the other replica's release yet.
     const first = await caller.acquire(resource, { waitMs: 20_000 });
     expect(first).toMatchObject({ status: 200 });
     const held = heldBy(first);
     const calls = await quietRecord(resource);
     for (let interval = 0; interval < 3; interval += 1) {
-      // The intervals themselves are what is measured.
+      // Real time must pass to expose any periodic requests.
       await sleep(2_000);
       expect(await caller.renew(resource, held)).toMatchObject({ status: 200 });
     }
@@ -169,7 +169,7 @@ describe("requests on the path of a call", () => {
   });
 });
 
-it("never logs an error while all is well", async () => {
+it("logs no errors during normal operation", async () => {
   for (const replica of replicas)
     expect(replica.log.filter((line) => line.includes('"level":"error"'))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** The hostile cases of the protocol, by real coordinator processes on the real API server. */
+/** Injects faults between real coordinator processes and a real API server. */
 import { randomUUID } from "node:crypto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { startApi } from "../../harness/local-cluster/api.ts";
@@ -9,7 +9,7 @@ import { type Answer, type Caller, heldBy } from "../../support/fenceline/caller
 import { type Controller, install, killAll } from "../../support/fenceline/install.ts";
 import { behindProxy, callerFor, leaseOf, readyResource } from "./support.ts";
 
-/** Of its own: controllers elect one leader per cluster, and these are killed. */
+/** Dedicated cluster, because controllers elect one leader per cluster and these tests kill them. */
 let cluster: Lab;
 collectOnFailure(() => cluster);
 const short = { lease: { durationSeconds: 3, renewIntervalSeconds: 1 } };
@@ -21,7 +21,7 @@ interface Replica {
 let replicas: Replica[] = [];
 let callers: Caller[] = [];
 
-/** Replicas of a test's own: each may be killed or cut off. */
+/** Starts a replica for one test, which may kill or partition it. */
 const start = async (name: string): Promise<Replica> => {
   const replica = await behindProxy(cluster, name);
   replicas.push(replica);
@@ -36,7 +36,7 @@ const call = async (replica: Replica, resource: string, sa = "worker"): Promise<
 
 const tokenOf = ({ body }: Answer): bigint => BigInt(String(body["token"]));
 
-/** The Lease write of `resource`, and nobody else's. */
+/** Matches only writes to the Lease of `resource`. */
 const leaseWrite = (resource: string) => {
   const [namespace = "", name] = resource.split("/");
   return { verb: "update", resource: "leases", namespace, name: `fenceline-${name}` } as const;
@@ -65,8 +65,8 @@ afterEach(async () => {
 });
 afterAll(() => cluster?.[Symbol.asyncDispose]());
 
-describe("renewals and releases that come late", () => {
-  it("change nothing, in both orders, and say why", async () => {
+describe("late renewals and releases", () => {
+  it("leave the Lease unchanged in either order and report superseded", async () => {
     const resource = await readyResource(cluster, short);
     const [old, next] = [await call(a, resource, "alice"), await call(b, resource, "bob")];
     const lost = heldBy(await old.acquire(resource));
@@ -90,7 +90,7 @@ describe("renewals and releases that come late", () => {
     expect(await next.renew(resource, heldBy(granted))).toMatchObject({ status: 200 });
   });
 
-  it("a renewal that hangs on its way lands after the takeover, and changes nothing", async () => {
+  it("rejects an in-flight renewal that arrives after a takeover", async () => {
     const resource = await readyResource(cluster, short);
     const [old, next] = [await call(a, resource, "alice"), await call(b, resource, "bob")];
     const lost = heldBy(await old.acquire(resource));
@@ -110,8 +110,8 @@ describe("renewals and releases that come late", () => {
   });
 });
 
-describe("answers that get lost", () => {
-  it("the grant was applied: the re-read finds it, and the token in the Lease is the one answered", async () => {
+describe("lost API server responses", () => {
+  it("finds an applied grant by reading the Lease again and returns its token", async () => {
     const resource = await readyResource(cluster);
     const caller = await call(a, resource);
     const lost = a.proxy.loseAnswer(leaseWrite(resource), { times: 1 });
@@ -123,7 +123,7 @@ describe("answers that get lost", () => {
     );
   });
 
-  it("the renewal was applied: still held, with the same token", async () => {
+  it("reports success for a renewal that was applied", async () => {
     const resource = await readyResource(cluster);
     const caller = await call(a, resource);
     const held = heldBy(await caller.acquire(resource));
@@ -132,7 +132,7 @@ describe("answers that get lost", () => {
     expect(lost.hits).toBe(1);
   });
 
-  it("the release was applied: said to be done, by the call that did it", async () => {
+  it("reports success for a release that was applied", async () => {
     const resource = await readyResource(cluster);
     const caller = await call(a, resource);
     const held = heldBy(await caller.acquire(resource));
@@ -142,12 +142,12 @@ describe("answers that get lost", () => {
   });
 });
 
-describe("a coordinator that dies", () => {
+describe("coordinator crash", () => {
   const kill = async (replica: Replica) => {
     await replica.controller.kill();
   };
 
-  it("after the tokens were reserved: they are a gap, and appear nowhere as a right", async () => {
+  it("grants a higher token after a crash between token reservation and the Lease write", async () => {
     const resource = await readyResource(cluster);
     const caller = await call(a, resource);
     const gate = a.proxy.hold(leaseWrite(resource));
@@ -162,13 +162,13 @@ describe("a coordinator that dies", () => {
     const next = await call(b, resource);
     const granted = await next.acquire(resource, { waitMs: 30_000 });
     expect(granted.status).toBe(200);
-    // A write that is still under way may land before the next grant does: then its token is below.
+    // The in-flight write may still be applied before the next grant, but with a lower token.
     expect(tokenOf(granted)).toBeGreaterThan(
       BigInt(before.metadata.annotations["fenceline.dev/token"] ?? "0"),
     );
   });
 
-  it("after the Lease was written: the same attempt gets the same token from another replica", async () => {
+  it("returns the same token from another replica after a crash following the Lease write", async () => {
     const resource = await readyResource(cluster);
     const caller = await call(a, resource, "alice");
     const attempt = randomUUID();
@@ -183,7 +183,7 @@ describe("a coordinator that dies", () => {
     expect(again).toMatchObject({ status: 200, body: { token: written } });
   });
 
-  it("after the answer: the holder goes on with another replica, and nobody takes over because of it", async () => {
+  it("keeps the holder, which renews through another replica, after a crash following the response", async () => {
     const resource = await readyResource(cluster);
     const held = heldBy(await (await call(a, resource, "alice")).acquire(resource));
     await kill(a);
@@ -195,7 +195,7 @@ describe("a coordinator that dies", () => {
     expect(await again.renew(resource, held)).toMatchObject({ status: 200 });
   });
 
-  it("a dead holder's resource goes to who waits, and never before its lease has run out", async () => {
+  it("grants a dead holder's resource to a waiter only after the lease expires", async () => {
     const resource = await readyResource(cluster, short);
     const first = heldBy(await (await call(a, resource, "alice")).acquire(resource));
     const renewed = (await leaseOf(cluster, resource)).spec.renewTime ?? "";
@@ -207,7 +207,7 @@ describe("a coordinator that dies", () => {
 });
 
 describe("two replicas", () => {
-  it("two ask at once: one winner a round, and tokens strictly grow over all of them", async () => {
+  it("grants at most one concurrent request per round, with strictly increasing tokens", async () => {
     const resource = await readyResource(cluster);
     const rivals = [await call(a, resource, "alice"), await call(b, resource, "bob")];
     const rounds = process.env["FENCELINE_LONG"] === "1" ? 1_000 : 20;
@@ -221,7 +221,7 @@ describe("two replicas", () => {
         }),
       );
       const won = answers.filter(({ answer }) => answer.status === 200);
-      // 16 of one identity may wait on a replica; who comes beyond them is sent away.
+      // A replica queues at most 16 waiters per identity and rejects the rest.
       expect(won.length).toBeLessThanOrEqual(1);
       const codes = new Set(answers.flatMap(({ answer }) => answer.body["code"] ?? []));
       expect([...codes].filter((code) => code !== "busy" && code !== "overloaded")).toEqual([]);
@@ -234,7 +234,7 @@ describe("two replicas", () => {
     expect(last).toBeGreaterThan(0n);
   });
 
-  it("hands a release over to the one that waits on the other replica", async () => {
+  it("grants a released lease to a waiter on the other replica", async () => {
     const resource = await readyResource(cluster);
     const held = heldBy(await (await call(a, resource, "alice")).acquire(resource));
     const waiting = (await call(b, resource, "bob")).acquire(resource, { waitMs: 20_000 });
@@ -255,8 +255,8 @@ describe("two replicas", () => {
   });
 });
 
-describe("a replica and the API server apart", () => {
-  it("grants nothing, says so, is not ready, and takes nothing from a holder that went on meanwhile", async () => {
+describe("replica partitioned from the API server", () => {
+  it("returns 503, fails readiness, and does not displace a holder that kept renewing", async () => {
     const resource = await readyResource(cluster, short);
     const holder = await call(b, resource, "alice");
     const held = heldBy(await holder.acquire(resource));
@@ -281,7 +281,7 @@ describe("a replica and the API server apart", () => {
 });
 
 describe("a Lease deleted while it is held", () => {
-  it("never comes back with a holder, tells the old one, and the next token is above all", async () => {
+  it("is recreated without a holder, reports the loss and grants a higher token", async () => {
     const resource = await readyResource(cluster, short);
     const caller = await call(a, resource, "alice");
     const [namespace = ""] = resource.split("/");
@@ -301,7 +301,7 @@ describe("a Lease deleted while it is held", () => {
     }
   });
 
-  it("a grant that stalls over the deletion does not make a Lease with a holder", async () => {
+  it("retries a grant delayed past the deletion against the new Lease", async () => {
     const resource = await readyResource(cluster);
     const [namespace = ""] = resource.split("/");
     const caller = await call(a, resource);
@@ -322,7 +322,7 @@ describe("a Lease deleted while it is held", () => {
   });
 });
 
-it("a rolling update: a replica that is told to stop sends waiters away and serves renewals until the end", async () => {
+it("a terminating replica returns 503 to waiters and keeps serving renewals", async () => {
   const resource = await readyResource(cluster);
   const holder = await call(a, resource, "alice");
   const held = heldBy(await holder.acquire(resource));

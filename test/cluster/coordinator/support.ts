@@ -47,7 +47,7 @@ export const leaseOf = async (cluster: Cluster, resource: string): Promise<Lease
   ) as LeaseJson;
 };
 
-/** A controller whose every request to the API server passes a proxy of its own. */
+/** Starts a controller that reaches the API server through its own fault proxy. */
 export const behindProxy = async (
   cluster: Cluster,
   replica: string,

@@ -1,4 +1,4 @@
-/** Tasks on a real API server: who may say what of one, and what is written of it. */
+/** Tests authorization and status updates for tasks on a real API server. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { audience } from "../../../src/api/names.ts";
 import { taskPath } from "../../../src/api/task-http.ts";
@@ -25,7 +25,7 @@ afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
 });
 
-it("an attempt needs acquire on the task's resource, a decision reconcile, and status is ours alone", async () => {
+it("attempts require acquire, decisions require reconcile, and only Fenceline writes the status", async () => {
   const resource = await readyResource(cluster);
   const [namespace = ""] = resource.split("/");
   const kubectl = (...args: string[]) => cluster.kubectl([...args, "-n", namespace]);
@@ -83,7 +83,7 @@ it("an attempt needs acquire on the task's resource, a decision reconcile, and s
   ).rejects.toThrow("status is written only by Fenceline");
 });
 
-it("an attempt begins when the end of the one before is on record: all of the work may have been done", async () => {
+it("does not begin an attempt until the previous attempt's outcome is recorded", async () => {
   const resource = await readyResource(cluster);
   const [namespace = ""] = resource.split("/");
   await cluster.apply({
@@ -111,7 +111,7 @@ it("an attempt begins when the end of the one before is on record: all of the wo
   expect(await bob.post(`${path}/begin`, second)).toMatchObject({ status: 200 });
 });
 
-it("with `tasks: false` attempts hear that tasks are left out, and no Job is made", async () => {
+it("with `tasks: false`, rejects attempts and creates no Job", async () => {
   const namespace = await cluster.namespace("untasked");
   await killAll(cluster, [controller]);
   controller = await startController(cluster, { config: { tasks: false } });
@@ -122,7 +122,7 @@ it("with `tasks: false` attempts hear that tasks are left out, and no Job is mad
     metadata: { name: "import", namespace },
     spec: { resource: "orders", jobTemplate: { spec: { template: { spec: { containers } } } } },
   });
-  // It leads, and has seen what came after the task.
+  // Once this resource is ready, the controller is the leader and has processed an object newer than the task.
   const resource = await readyResource(cluster);
   const worker = await callerFor(cluster, controller, resource);
   callers.push(worker);

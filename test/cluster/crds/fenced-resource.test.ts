@@ -32,7 +32,7 @@ const columns = async (...args: string[]) =>
     .map((line) => line.trim().split(/ {2,}/));
 
 describe("defaults", () => {
-  test.each([{}, undefined])("an empty spec, or none, is a whole one", async (spec) => {
+  test.each([{}, undefined])("defaults every field of an empty or missing spec", async (spec) => {
     await kubectlWith(cluster, ["create", "-f", "-"], { ...resource(ns, name), spec });
     expect((await read()).spec).toEqual({
       suspend: false,
@@ -42,12 +42,12 @@ describe("defaults", () => {
     });
   });
 
-  test("each part may be left half empty", async () => {
+  test("defaults the fields of empty sections", async () => {
     await create({ lease: {}, tokens: {}, boundary: {} });
     expect((await read()).spec.boundary).toEqual({ type: "None", advance: "OnGrant" });
   });
 
-  test("PostgreSQL needs a login and a table", async () => {
+  test("a PostgreSQL boundary requires only a Secret and a table", async () => {
     const postgresql = { secretRef: { name: "orders-db" }, tables: [{ name: "orders" }] };
     await create({ boundary: { type: "PostgreSQL", postgresql } });
     expect((await read()).spec.boundary.postgresql).toEqual({
@@ -58,7 +58,7 @@ describe("defaults", () => {
     });
   });
 
-  test("a Gateway needs an upstream", async () => {
+  test("a Gateway boundary requires only an upstream", async () => {
     await create({
       boundary: { type: "Gateway", gateway: { upstream: "https://payments.internal.example" } },
     });
@@ -73,7 +73,7 @@ const table = { name: "orders" };
 const login = { name: "orders-db" };
 const postgresql = { secretRef: login, tables: [table] };
 
-describe("refused when it is made", () => {
+describe("rejected on create", () => {
   test.each<[string, object, string]>([
     [
       "timings without room for two lost renewals",
@@ -86,7 +86,7 @@ describe("refused when it is made", () => {
       "spec.lease.durationSeconds: Invalid value: 2: spec.lease.durationSeconds in body should be greater than or equal to 3",
     ],
     [
-      "an absurd duration",
+      "a duration above the maximum",
       { lease: { durationSeconds: 99_999_999_999 } },
       "spec.lease.durationSeconds: Invalid value: 99999999999: spec.lease.durationSeconds in body should be less than or equal to 3600",
     ],
@@ -111,17 +111,17 @@ describe("refused when it is made", () => {
       "must be set if and only if type is Gateway: set both or neither",
     ],
     [
-      "a boundary that is not built",
+      "an unsupported boundary type",
       { boundary: { type: "Kubernetes" } },
       'spec.boundary.type: Unsupported value: "Kubernetes": supported values: "None", "PostgreSQL", "Gateway"',
     ],
     [
-      "managing without the owner's login",
+      "manage without adminSecretRef",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, manage: true } } },
       "must be set if and only if manage is true: set both or neither",
     ],
     [
-      "the owner's login without managing",
+      "adminSecretRef without manage",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, adminSecretRef: login } } },
       "must be set if and only if manage is true: set both or neither",
     ],
@@ -131,12 +131,12 @@ describe("refused when it is made", () => {
       "spec.boundary.postgresql.tables in body should have at least 1 items",
     ],
     [
-      "a table twice",
+      "a duplicate table",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, tables: [table, table] } } },
       'spec.boundary.postgresql.tables[1]: Duplicate value: {"name":"orders","schema":"public"}',
     ],
     [
-      "an upstream that is no address",
+      "an upstream that is not an HTTP URL",
       { boundary: { type: "Gateway", gateway: { upstream: "file:///etc/passwd" } } },
       'spec.boundary.gateway.upstream: Invalid value: "file:///etc/passwd": spec.boundary.gateway.upstream in body should match',
     ],
@@ -172,8 +172,8 @@ describe("refused when it is made", () => {
   });
 });
 
-describe("refused when it is changed", () => {
-  test("a floor that shrinks", async () => {
+describe("rejected on update", () => {
+  test("lowering the floor", async () => {
     await create({ tokens: { floor: "100" } });
     for (const floor of ["99", "9", "0"])
       expect(await refusal(patch({ tokens: { floor } }))).toContain(
@@ -183,21 +183,21 @@ describe("refused when it is changed", () => {
     expect((await read()).spec.tokens.floor).toBe("1000");
   });
 
-  test("a floor that is taken out, alone or with all of tokens", async () => {
+  test("removing the floor or the whole tokens section", async () => {
     await create({ tokens: { floor: "100" } });
     const message = "cannot decrease: set it to 100 or more";
     expect(await refusal(patch({ tokens: { floor: null } }))).toContain(message);
     expect(await refusal(patch({ tokens: null }))).toContain(message);
   });
 
-  test("the store of tokens", async () => {
+  test("changing the token store", async () => {
     await create({});
     expect(await refusal(patch({ tokens: { store: "PostgreSQL" } }))).toContain(
       'spec.tokens.store: Invalid value: "PostgreSQL": cannot be changed: create a new FencedResource with the other store',
     );
   });
 
-  test("a duration that leaves the renewals no room", async () => {
+  test("a duration that is too short for the renewal interval", async () => {
     await create({ lease: { durationSeconds: 30, renewIntervalSeconds: 10 } });
     expect(await refusal(patch({ lease: { durationSeconds: 15 } }))).toContain(
       "leaves no room for two lost renewals",
@@ -205,14 +205,14 @@ describe("refused when it is changed", () => {
   });
 });
 
-describe("exact at the ends", () => {
+describe("preserves extreme values", () => {
   test.each(["9007199254740993", "9223372036854775807"])("the floor %s", async (floor) => {
     await create({ tokens: { floor } });
     expect((await read()).spec.tokens.floor).toBe(floor);
     expect(await cluster.kubectl(["get", "fr", name, "-n", ns, "-o", "yaml"])).toContain(`floor: "${floor}"`);
   });
 
-  test("two names of 253 characters with a common start", async () => {
+  test("two 253-character names with a common prefix", async () => {
     const names = ["a", "b"].map((end) => "n".repeat(252) + end);
     for (const long of names) await create({}, long);
     for (const long of names) expect((await read(long)).metadata.name).toBe(long);
@@ -251,13 +251,13 @@ describe("status", () => {
     ],
   };
 
-  test("is kept as it was written, every field of it", async () => {
+  test("preserves every status field", async () => {
     await create({});
     await setStatus(full);
     expect((await read()).status).toEqual(full);
   });
 
-  test("what a person sees of it", async () => {
+  test("shows the status in kubectl get columns", async () => {
     await create({});
     expect(await columns()).toEqual([
       ["NAME", "HOLDER", "TOKEN", "GUARANTEE", "READY", "AGE"],
@@ -273,7 +273,7 @@ describe("status", () => {
     expect(row?.slice(6)).toEqual(["42", "2", "Status", "None"]);
   });
 
-  test("the category shows it", async () => {
+  test("lists the resource in the fenceline category", async () => {
     await create({});
     expect(await cluster.kubectl(["get", "fenceline", "-n", ns])).toContain(
       `fencedresource.fenceline.dev/${name}`,
@@ -284,7 +284,7 @@ describe("status", () => {
 test.each(["FencedResource", "FencedSequence", "FencedTask"])(
   "kubectl explain describes every field of %s",
   async (kind) => {
-    // What explain shows is this document, and nothing else.
+    // kubectl explain reads this OpenAPI document.
     const document: { components: { schemas: Record<string, Schema> } } = JSON.parse(
       await cluster.kubectl(["get", "--raw", "/openapi/v3/apis/fenceline.dev/v1alpha1"]),
     );
@@ -314,7 +314,7 @@ interface Schema {
   additionalProperties?: Schema | boolean;
 }
 
-/** Paths of the fields that nobody described. */
+/** Lists the paths of fields without a description. */
 const undescribed = (schema: Schema, path: string): string[] =>
   Object.entries({
     ...schema.properties,
@@ -325,7 +325,7 @@ const undescribed = (schema: Schema, path: string): string[] =>
     ...undescribed(child, `${path}.${name}`),
   ]);
 
-test("the definition in the repository is the one that is served", async () => {
+test("the API server accepts the CRD's names and structural schema", async () => {
   const served = JSON.parse(
     await cluster.kubectl(["get", "crd", "fencedresources.fenceline.dev", "-o", "json"]),
   );
