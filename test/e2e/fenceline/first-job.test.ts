@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { exec } from "../../harness/local-cluster/exec.ts";
 import { buildImage, repository } from "../../harness/local-cluster/image.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
 import { loadImage, loadPostgresImage } from "../../support/e2e/installation.ts";
-import { runMarkdownCommands } from "../../support/markdown-commands.ts";
+import { readShellBlock, runMarkdownCommands } from "../../support/markdown-commands.ts";
 
 const lab = sharedNodes();
 
@@ -23,4 +23,16 @@ test("the first-job tutorial works as printed", { timeout: 400_000 }, async () =
   const page = readFileSync(new URL("../../../docs/getting-started/first-job.md", import.meta.url), "utf8");
   const env = { ...(await shellEnvironment(lab.access)), IMAGE_REPOSITORY: repository };
   expect((await runMarkdownCommands(page, env)).join("")).toContain("stale_fencing_token");
+});
+
+test("the README's cluster commands work as printed", { timeout: 400_000 }, async () => {
+  await loadImage(lab, "0.1.0");
+  onTestFinished(async () => {
+    await lab.kubectl(["delete", "namespace", "hello", "--wait=false", "--ignore-not-found"]);
+  });
+  const env = { ...(await shellEnvironment(lab.access)), IMAGE_REPOSITORY: repository };
+  await runMarkdownCommands(readShellBlock("README.md", "helm upgrade"), env);
+  expect(await lab.kubectl(["logs", "job/import", "-c", "import", "-n", "hello"])).toBe("token 1\n");
+  const guarantee = ["get", "fr/orders", "-n", "hello", "-o=jsonpath={.status.guarantee}"];
+  expect(await lab.kubectl(guarantee)).toBe("Advisory");
 });

@@ -5,6 +5,7 @@ import { systemNamespace } from "../../../src/api/names.ts";
 import { repository } from "../../harness/local-cluster/image.ts";
 import { boxAddress } from "../../harness/local-cluster/node.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
+import { openGuideShell } from "../../support/e2e/guide-shell.ts";
 import { helm, installed, release, upgrade } from "../../support/e2e/installation.ts";
 import { startReachable } from "../../support/e2e/shop.ts";
 import { fencedDatabase } from "../../support/postgres/world.ts";
@@ -222,6 +223,10 @@ test("a payment that a pod sends twice is made once, and one under an old token 
     });
     expect((await effects("show", "payments", "POST:charges/4711")).stdout).toContain('"status":201');
     expect((await effects("list", "typo")).stderr).toContain("is not a FencedResource of type Gateway");
+    const guide = await openGuideShell(lab, "docs/guides/tasks.md", namespace);
+    expect(await guide.run("fenceline effects list")).toContain(
+      `no unresolved effects for ${namespace}/payments`,
+    );
     // Its guard was seen to refuse.
     const proven = "--for=jsonpath={.status.guarantee}=Idempotent";
     await lab.kubectl(["wait", "fr/payments", "-n", namespace, proven, "--timeout=60s"]);

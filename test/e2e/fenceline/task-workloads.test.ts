@@ -1,9 +1,11 @@
 /** Tasks whose pods were not written for Fenceline. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
+import path from "node:path";
 import { beforeAll, describe, test } from "vitest";
 import type { FencedTask } from "../../../src/api/fenced-task.ts";
 import { apiVersion } from "../../../src/api/names.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
+import { openGuideShell } from "../../support/e2e/guide-shell.ts";
 import { installed } from "../../support/e2e/installation.ts";
 import { cli } from "../../unit/cli/in-process.ts";
 
@@ -81,11 +83,27 @@ describe.concurrent("a task", { timeout: 300_000 }, () => {
     const guide = readFileSync(new URL("../../../docs/guides/tasks.md", import.meta.url), "utf8");
     const [, manifest = ""] = /```yaml\n([^]*?)```/.exec(guide) ?? [];
     await lab.apply({ apiVersion, kind: "FencedResource", metadata: { namespace, name: "orders" } });
-    await lab.kubectl(["apply", "-f", "-", "--warnings-as-errors"], {
-      input: manifest.replace("shop", namespace),
-    });
-    await kubectl("wait", "--for=condition=Complete", "ft/import-2026-12", "--timeout=200s");
-    expect(await fenceline("tasks", "show", "import-2026-12")).toContain("Succeeded (Completed)");
+    const { directory, run } = await openGuideShell(lab, "docs/guides/tasks.md", namespace);
+    writeFileSync(path.join(directory, "task.yaml"), manifest.replace("shop", namespace));
+    const output = await run("kubectl apply -f task.yaml");
+    expect(output).toContain("Succeeded (Completed)");
+    expect(output).not.toMatch(/^Warning:/m);
+
+    const runImport = (body: string) => {
+      writeFileSync(path.join(directory, "import.sh"), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+      return run("fenceline exec --task");
+    };
+    await run("name: local-import");
+    // The script interrupts its own `exec` and exits 0, which leaves the outcome to an operator.
+    await expect(runImport("trap 'exit 0' TERM; kill $PPID; while :; do sleep 1; done")).rejects.toThrow(
+      /exited with 124[^]*NeedsReconciliation \(InterruptedExit\)/,
+    );
+    expect(await run("fenceline tasks reconcile")).toContain("local-import is Succeeded");
+    expect(await run("fenceline tasks retry")).toContain("local-import is Pending");
+    expect(await runImport('echo "importing $FENCELINE_TASK"')).toContain(
+      `importing ${namespace}/local-import`,
+    );
+    expect(await fenceline("tasks", "show", "local-import")).toContain("Succeeded (Completed)");
   });
 
   test("with a slow sidecar succeeds once, and stays finished after a restore", async ({ expect }) => {

@@ -1,0 +1,26 @@
+import { mkdir, symlink } from "node:fs/promises";
+import path from "node:path";
+import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
+import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
+import { script } from "../../unit/cli/fenceline.ts";
+import { readShellBlock, runMarkdownCommands } from "../markdown-commands.ts";
+
+/**
+ * Prepares a reader's shell: a working directory, with `kubectl` and `fenceline` on PATH. Tests share the cluster, so
+ * `namespace` replaces the guide's `shop`.
+ */
+export const openGuideShell = async (lab: NodesLab, page: string, namespace: string) => {
+  const directory = path.join(lab.folder, `guide-${namespace}`);
+  await mkdir(directory);
+  await symlink(script, path.join(directory, "fenceline"));
+  const env = await shellEnvironment(lab.access, { helm: false });
+  env["PATH"] = [directory, path.dirname(process.execPath), env["PATH"]].join(":");
+  return {
+    directory,
+    /** Runs the `sh` block that contains `text`, and returns its output. */
+    run: async (text: string): Promise<string> => {
+      const block = readShellBlock(page, text).replaceAll(/\bshop\b/g, namespace);
+      return (await runMarkdownCommands(block, env, directory)).join("");
+    },
+  };
+};
