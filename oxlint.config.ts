@@ -1,6 +1,6 @@
 import { defineConfig, type OxlintOverride } from "oxlint";
 
-/** Each folder of src, and the folders it may import. Its picture is docs/development/architecture.md. */
+/** The directories that each src directory may import. See docs/development/architecture.md. */
 export const allowedImports: Record<string, readonly string[]> = {
   core: [],
   api: ["core"],
@@ -59,14 +59,14 @@ export const allowedImports: Record<string, readonly string[]> = {
 
 const folders = Object.keys(allowedImports);
 
-/** Packages that one folder alone may import. */
+/** Packages that only one directory may import. */
 const owned: Record<string, string> = { "@kubernetes/client-node": "kube", pg: "postgres" };
 
 const clockMessage = "Time and randomness come from src/runtime, passed in as arguments.";
 
 const clocks = ["Date", "performance", "setTimeout", "setInterval", "setImmediate", "crypto"];
 
-/** What tells the time, plays dice or reads the process without being a global. */
+/** Modules that expose time, randomness or process state, which the rules for globals do not catch. */
 const hiddenClocks = [
   { regex: "^(node:)?(timers(/.*)?|perf_hooks|process)$", message: clockMessage },
   {
@@ -81,19 +81,19 @@ const importRules = (folder: string): OxlintOverride => {
   const patterns = [
     {
       regex: `^(\\.\\./)+(src/)?(${forbidden.join("|")})/|/main\\.ts$`,
-      message: `src/${folder} may not import this folder: see docs/development/architecture.md.`,
+      message: `src/${folder} may not import this directory: see docs/development/architecture.md.`,
     },
     ...Object.entries(owned)
       .filter(([, owner]) => owner !== folder)
       .map(([name, owner]) => ({
         group: [name, `${name}/**`],
         message: `Only src/${owner} imports ${name}.`,
-        // The library takes a pool that its user made.
+        // The client library accepts a pool created by the application.
         allowTypeImports: folder === "client",
       })),
     ...(folder === "runtime" ? [] : hiddenClocks),
     ...(folder === "core"
-      ? [{ regex: "^[^.]", message: "src/core is pure: values in, values out, and no import but its own." }]
+      ? [{ regex: "^[^.]", message: "src/core must stay pure and may import only its own modules." }]
       : []),
   ];
   return {
@@ -122,22 +122,22 @@ export default defineConfig({
     "no-var": "error",
     "prefer-const": "error",
     eqeqeq: "error",
-    // tsc says so too, and knows when a switch has every case.
+    // tsc checks this too, and recognizes exhaustive switches.
     "typescript/consistent-return": "off",
     "no-await-in-loop": "off",
     "no-shadow": "off",
     "import/no-unassigned-import": "off",
     "promise/always-return": "off",
     "typescript/no-unsafe-type-assertion": "off",
-    // Written for Express; fastify waits for the promise of a handler.
+    // This rule targets Express; Fastify awaits async handlers.
     "oxc/no-async-endpoint-handlers": "off",
     "vitest/no-conditional-tests": "off",
     "vitest/require-mock-type-parameters": "off",
   },
   overrides: [
     {
-      // The process is read in the composition root and wrapped in runtime, nowhere else. The token path has no
-      // wall clock at all: what cannot be named cannot break a tie.
+      // Only main.ts and runtime may access process state. Banning clock globals also keeps wall-clock time out of
+      // token decisions.
       files: ["src/**/*.ts"],
       excludeFiles: ["src/main.ts", "src/runtime/**", "**/*.test.ts", "src/manifests/generate.ts"],
       rules: {
@@ -154,7 +154,7 @@ export default defineConfig({
     },
     ...folders.map(importRules),
     { files: ["*.config.ts"], rules: { "import/no-default-export": "off" } },
-    // A helper of one describe block reads best inside it.
+    // Allow helpers inside the describe block that uses them.
     { files: ["**/*.test.ts"], rules: { "unicorn/consistent-function-scoping": "off" } },
     {
       files: ["test/**", "deploy/**", "src/main.ts", "src/manifests/generate.ts"],

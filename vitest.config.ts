@@ -1,12 +1,12 @@
 import { defineConfig } from "vitest/config";
 
-/** Files that only the long run takes: what they show does not move from one change to the next, and costs minutes. */
+/** Slow tests of behavior that rarely changes are included only in the long run. */
 const long = process.env["FENCELINE_LONG"] === "1";
 const leftOut = (...files: string[]) => ({ exclude: long ? [] : files });
 
 /** One project per level; test/run.ts decides which levels this machine can run. */
 const level = (name: string, include: string[], more: object = {}) => ({
-  // A busy machine may take its time; what never comes fails all the same.
+  // Generous timeouts tolerate a busy machine and still catch hangs.
   test: { name, include, expect: { poll: { timeout: 10_000 } }, testTimeout: 20_000, ...more },
 });
 
@@ -18,10 +18,10 @@ export default defineConfig({
       level("contract", ["test/contract/**/*.test.ts"]),
       level("sim", ["test/sim/**/*.test.ts"], {
         maxWorkers: 2,
-        // Whole worlds come and go in milliseconds: fewer of them are taken for things that last.
+        // Simulations allocate many short-lived objects. A larger young generation avoids promoting them.
         execArgv: ["--max-semi-space-size=64"],
       }),
-      // One search at a time: each may take gigabytes.
+      // Run one model check at a time: each may use gigabytes of memory.
       level("model", ["test/model/**/*.test.ts"], { fileParallelism: false, testTimeout: 300_000 }),
       level("postgres", ["test/postgres/**/*.test.ts"], {
         globalSetup: ["test/harness/postgres-servers/global-setup.ts"],
@@ -32,8 +32,8 @@ export default defineConfig({
       level("sdk", ["test/sdk/*.test.ts"], { testTimeout: 60_000, hookTimeout: 120_000 }),
       level("cluster", ["test/cluster/**/*.test.ts"], {
         globalSetup: ["test/harness/local-cluster/global-setup.ts"],
-        // Of the test cluster and the bench themselves; all alerts, of which every run has one; policies, which
-        // change rarely; faults and counts that simulation and unit tests have in every run.
+        // Long run only: harness and benchmark self-tests, the full alert suite (every run tests one alert), policies
+        // that rarely change, and faults and request counts that simulation and unit tests also cover.
         ...leftOut(
           "test/cluster/alerts.test.ts",
           "test/cluster/bench/clientgo.test.ts",
@@ -51,7 +51,7 @@ export default defineConfig({
           "test/cluster/policies/sequences.test.ts",
           "test/cluster/postgres/faults.test.ts",
         ),
-        // They wait for leases, back-off and restarts half of the time.
+        // These tests spend half their time waiting for leases, backoff and restarts.
         maxWorkers: 2,
         testTimeout: 60_000,
         hookTimeout: 120_000,
@@ -61,11 +61,12 @@ export default defineConfig({
           "test/harness/local-cluster/global-setup-nodes.ts",
           "test/harness/postgres-servers/global-setup.ts",
         ],
-        // Its files break the nodes they share. Within a file most of the time is spent waiting for leases to run out.
+        // Files inject faults into shared nodes, so they run serially. Tests within a file mostly wait for lease
+        // expiry.
         fileParallelism: false,
         maxConcurrency: 6,
-        // The life of an installation takes minutes, and so do nodes that are lost; what the box does to pods, it does to
-        // holders in every run.
+        // Long run only: installation lifecycles and node loss take minutes, and the holder tests already exercise the
+        // sandbox's fault injection.
         ...leftOut(
           "test/e2e/box/faults.test.ts",
           "test/e2e/fenceline/chart-platforms.test.ts",

@@ -1,8 +1,8 @@
 /**
- * `npm test`: every check, then every test level that this machine can run. See `--help`.
+ * `npm test`: runs every check, then every test level that this machine supports. See `--help`.
  *
- * A level that cannot run here is named with its reason, and is a failure where CI is set. What fails does not keep
- * the rest from running. The last line is `N passed, N failed`: tests over all levels, and one for each check.
+ * An unsupported level is reported with the reason, and fails if CI is set. A failure does not stop the run. The last
+ * line, `N passed, N failed`, counts all tests plus one per check.
  */
 import { spawn } from "node:child_process";
 import { existsSync, globSync, statSync } from "node:fs";
@@ -34,7 +34,7 @@ const checks = [
   { name: "generated files", command: ["node", "src/manifests/generate.ts", "--check"] },
 ] as const;
 
-/** The vitest projects, and whose programs each needs. */
+/** The Vitest projects and their prerequisites. */
 const levels = [
   { name: "unit", files: ["src/**/*.test.ts", "test/unit/**/*.test.ts"] },
   { name: "contract", files: ["test/contract/**/*.test.ts"] },
@@ -50,7 +50,7 @@ const levelNames = levels.map(({ name }) => name);
 
 const help = `npm test -- [--level NAME]… [--filter TEXT] [--long] [--setup]
 
-  --level NAME   only this: checks, ${levelNames.join(", ")}; may be repeated
+  --level NAME   run only this level: checks, ${levelNames.join(", ")}; may be repeated
   --filter TEXT  only test files whose path contains TEXT; may be repeated; without --level, no checks
   --long         the long run: more seeds, races and time (FENCELINE_LONG=1)
   --setup        install the Debian packages that are missing`;
@@ -58,7 +58,7 @@ const help = `npm test -- [--level NAME]… [--filter TEXT] [--long] [--setup]
 const say = (line: string) => console.log(line);
 const seconds = (start: number) => (performance.now() - start) / 1000;
 
-/** The command that runs now, so that a signal ends it before this process ends. */
+/** Forwards a signal to the running command, so that it exits before this process. */
 let interrupt = (_signal: NodeJS.Signals) => {};
 let interrupted: NodeJS.Signals | undefined;
 for (const signal of ["SIGINT", "SIGTERM"] as const)
@@ -67,7 +67,7 @@ for (const signal of ["SIGINT", "SIGTERM"] as const)
     interrupt(signal);
   });
 
-/** Runs a command to its end. Its output is shown as it comes, or returned. */
+/** Runs a command to completion, streaming or capturing its output. */
 const run = async (
   command: readonly string[],
   output: "shown" | "returned",
@@ -94,8 +94,8 @@ const run = async (
 };
 
 /**
- * A cold build of the test cluster takes minutes of both cores, and the levels before it leave much of them idle. What
- * goes wrong here goes wrong again where it is needed, and is told there. Returns what ends it.
+ * Builds the test cluster in the background: a cold build takes minutes, and earlier levels leave CPU idle. Errors are
+ * ignored because the level that needs the cluster repeats the build and reports them. Returns a cancel function.
  */
 const prebuild = (env: NodeJS.ProcessEnv): (() => void) => {
   const child = spawn("nice", ["node", "test/harness/local-cluster/prebuild.ts"], {
@@ -178,7 +178,7 @@ const runLevel = async (
     const reason = "needs" in level ? await lacks(level.needs, machine, say) : undefined;
     if (reason !== undefined) return { ...nothing, notRun: reason };
   } catch (error) {
-    // A test cluster that is named, but not as it must be.
+    // An external test cluster is configured incorrectly.
     if (error instanceof ClusterError) return { ...nothing, failed: 1, note: error.message };
     throw error;
   }
@@ -188,7 +188,7 @@ const runLevel = async (
   const folder = await mkdtemp(join(tmpdir(), "fenceline-test-"));
   try {
     const report = join(folder, "report.json");
-    // Pods run in a box of their own, and so does the test that starts them.
+    // Pods run in an isolated sandbox, so their tests must run there too.
     const box = level.name === "e2e" ? ["node", "test/harness/local-cluster/cli.ts", "run"] : [];
     const vitest = [
       ...box,
@@ -219,7 +219,7 @@ const parse = () => {
   const known = ["checks", ...levelNames];
   const strange = values.level?.find((name) => !known.includes(name));
   if (strange !== undefined)
-    throw new Error(`--level ${strange}: there is no such level, only ${known.join(", ")}`);
+    throw new Error(`--level ${strange}: unknown level; use one of ${known.join(", ")}`);
   return values;
 };
 
@@ -239,7 +239,7 @@ const main = async (): Promise<number> => {
   const machine = thisMachine(options.setup);
   const env = childEnvironment({
     PATH: `${bin}${delimiter}${process.env["PATH"] ?? ""}`,
-    // Hundreds of tests start our command from its sources: what is compiled once costs the next start half as much.
+    // Hundreds of tests start the CLI from source. The compile cache halves its startup time.
     NODE_COMPILE_CACHE: join(tmpdir(), "fenceline-compile-cache"),
     ...(options.long && { FENCELINE_LONG: "1" }),
   });

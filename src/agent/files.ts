@@ -1,33 +1,32 @@
 /**
- * Files that are replaced as a whole: whoever reads one finds the old content or the new, never a part. They are few, small
- * and in RAM, so they are written at once: each promise of the file system would leave memory behind for a later collection.
+ * Atomic file replacement: readers see the old or the new content, never a partial write. Writes are synchronous
+ * because the files are small and on tmpfs, and the promise API would create more garbage.
  */
 import path from "node:path";
 import { skippedFile } from "../api/agent-config.ts";
 import { fs } from "../runtime/builtin.ts";
 
-/** `mode`: of the file. */
 export const replaceFile = (file: string, text: string, mode: number): void => {
   const draft = path.join(path.dirname(file), `.${path.basename(file)}.new`);
-  // With its encoding named, a text goes out without a buffer that would outlive it.
+  // An explicit encoding lets Node write the string without allocating a Buffer.
   fs.writeFileSync(draft, text, { mode, encoding: "utf8" });
   fs.renameSync(draft, file);
 };
 
-/** What the containers of a pod look for before they start: left, they end with success, and print why. */
+/** A marker file that containers check on startup. If it exists, they print it and exit 0. */
 export interface SkipNote {
   left(): boolean;
-  /** `why`: one line. */
+  /** Writes the marker with a one-line reason. */
   leave(why: string): void;
 }
 
-/** `folder`: that of all resources. */
+/** Keeps the marker in the parent of the per-resource directories. */
 export const makeSkipNote = (folder: string): SkipNote => {
   const file = path.join(folder, skippedFile);
   return { left: () => fs.existsSync(file), leave: (why) => replaceFile(file, `${why}\n`, 0o644) };
 };
 
-/** What an app reads of one resource. `token`: while `held` or `uncertain`. */
+/** The state of a resource as exposed to the application. `token` is set while `held` or `uncertain`. */
 export interface AppState {
   state: string;
   token: string | undefined;
@@ -36,11 +35,11 @@ export interface AppState {
 }
 
 export interface AppFiles {
-  /** Puts down what changed, so that a reader who finds `held` finds the token too. */
+  /** Updates the files. The token is written first, so a reader that sees `held` also finds the token. */
   show(shown: AppState): void;
 }
 
-/** `folder` is made where it is missing. Everybody in the pod may read. */
+/** Creates the directory on first use. Every user in the pod can read the files. */
 export const makeAppFiles = (folder: string): AppFiles => {
   const file = (name: string) => path.join(folder, name);
   let last: { state: string; token: string | undefined } | undefined;
@@ -49,7 +48,7 @@ export const makeAppFiles = (folder: string): AppFiles => {
       if (last === undefined) fs.mkdirSync(folder, { recursive: true, mode: 0o755 });
       const before = last;
       last = { state: "", token: "" };
-      // An agent before this one may have left anything.
+      // The first update is unconditional, because a previous agent may have left stale files.
       if (before === undefined || before.token !== token)
         if (token === undefined) fs.rmSync(file("token"), { force: true });
         else replaceFile(file("token"), token, 0o644);

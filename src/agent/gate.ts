@@ -1,18 +1,18 @@
 /**
- * `fenceline agent gate`: an init container after the agent. A sidecar cannot fail its pod; this one ends with 0 when every
- * right is held, and else with the reason, so that `wait: Fail` and a wait-timeout are what they say.
+ * `fenceline agent gate`: an init container that follows the agent. It exits 0 once every lease is held, and otherwise
+ * fails with the reason. `wait: Fail` and wait-timeout need it because a sidecar cannot fail its pod.
  */
 import { agentEnv, localPort } from "../api/agent-config.ts";
 import { http } from "../runtime/builtin.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { HoldFailure } from "./pod-holds.ts";
 
-/** Exit codes of the command line. */
+/** The same exit codes as the CLI. */
 const codes: Record<HoldFailure["kind"], number> = { busy: 3, lost: 4, failed: 1, unreachable: 6 };
 
-/** An agent that restarts is asked again after this long, in milliseconds. */
+/** Retry interval while the agent is restarting. */
 const againMs = 500;
-/** An agent that says nothing for this long is asked again, in milliseconds. */
+/** Timeout after which the request to the agent is retried. */
 const longestMs = 40_000;
 
 interface GateAnswer {
@@ -28,7 +28,7 @@ const parse = (text: string): Partial<HoldFailure> => {
   }
 };
 
-/** Undefined: nobody answered as a whole. */
+/** Resolves with undefined if no complete response arrives. */
 const ask = (port: number): Promise<GateAnswer | undefined> => {
   const { promise, resolve } = Promise.withResolvers<GateAnswer | undefined>();
   const request = http.request(
@@ -41,7 +41,7 @@ const ask = (port: number): Promise<GateAnswer | undefined> => {
       response.on("end", () => resolve({ status: response.statusCode ?? 0, body: parse(text) }));
     },
   );
-  request.on("timeout", () => request.destroy(new Error("no answer")));
+  request.on("timeout", () => request.destroy(new Error("request timed out")));
   request.on("error", () => resolve(undefined));
   request.end();
   return promise;
@@ -59,7 +59,7 @@ export const runGate = async (environment: {
     const answer = await ask(port);
     if (answer?.status === 200) return 0;
     if (answer?.status === 409) {
-      const { kind = "failed", detail = "the rights are not held" } = answer.body;
+      const { kind = "failed", detail = "the leases are not held" } = answer.body;
       stderr.write(`fenceline: ${detail}\n`);
       return codes[kind] ?? 1;
     }

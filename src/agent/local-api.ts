@@ -1,4 +1,4 @@
-/** What an app may ask its agent, on 127.0.0.1. The state is judged anew for each answer. */
+/** The agent's API for the application, on 127.0.0.1. Lease state is evaluated for every request. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HoldView } from "../holder/lease.ts";
 import type { Clock } from "../runtime/clock.ts";
@@ -19,22 +19,22 @@ interface LocalDeps {
 
 /** How often a stream without events gets a keep-alive, in milliseconds. */
 const keepAliveMs = 15_000;
-/** A gate that waits longer asks again, in milliseconds. */
+/** Long-poll timeout, after which the gate container repeats its request. */
 const gateMs = 25_000;
 
-/** Not held, and whether it may be again. */
+/** Responds with `lost` if the lease has ended, or `not_held` if it may still become usable. */
 const sendNotHeld = (response: ServerResponse, { resource }: ResourceHold, seen: HoldView): void => {
   const { state, reason = "released" } = seen;
   if (state === "lost" || state === "released")
     return sendProblem(response, "lost", {
-      detail: `${resource} is ${state}: start nothing, and stop what depends on it`,
+      detail: `${resource} is ${state}: stop all work that depends on the lease`,
       state,
       reason,
     });
   const detail =
     seen.trouble ?? (seen.waitingFor === undefined ? "not granted yet" : `held by ${seen.waitingFor}`);
   sendProblem(response, "not_held", {
-    detail: `${resource} is ${state}: ${detail}: start nothing new`,
+    detail: `${resource} is ${state}: ${detail}: do not start new work`,
     state,
   });
 };
@@ -46,7 +46,7 @@ const check = (hold: ResourceHold, response: ServerResponse): void => {
   response.end();
 };
 
-/** Server-sent events: the state at once, then each change of it. */
+/** Streams the current state and then each change as server-sent events. */
 const stream = (hold: ResourceHold, response: ServerResponse, deps: LocalDeps): void => {
   response.writeHead(200, { "content-type": "text/event-stream", "cache-control": "no-store" });
   let sent = "";
@@ -58,7 +58,7 @@ const stream = (hold: ResourceHold, response: ServerResponse, deps: LocalDeps): 
   };
   let cancel: (() => void) | undefined;
   const live = (): void => {
-    // After a freeze the right may be lost: that is sent first.
+    // The lease may have expired during a process pause, so report the state before the keep-alive.
     send(hold.view());
     response.write(":\n\n");
     cancel = deps.clock.timer(keepAliveMs, live);
@@ -83,7 +83,7 @@ const release = async (hold: ResourceHold, response: ServerResponse): Promise<vo
       return sendJson(response, 200, { released: false, reason: "released" });
     case "unknown":
       return sendProblem(response, "outcome_unknown", {
-        detail: `${end.detail}: ask again; it ends with its lease at the latest`,
+        detail: `${end.detail}: retry the release, or wait for the lease to expire`,
       });
   }
 };
@@ -99,11 +99,11 @@ const gate = async ({ podHolds, clock }: LocalDeps, response: ServerResponse) =>
   else sendJson(response, 409, { open: false, ...answer });
 };
 
-/** Serves until closed. Throws where the address cannot be had. */
+/** @throws if the port is unavailable. */
 export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServer> => {
   const { podHolds, task, moments } = deps;
   const holds = new Map(podHolds.holds.map((hold) => [hold.name, hold]));
-  /** By address: an app may ask before every write, so this goes ahead of all else. */
+  /** Fast path, keyed by URL: applications may call `check` before every write. */
   const checks = new Map(podHolds.holds.map((hold) => [`/v1/holdings/${hold.name}/check`, hold]));
 
   const handle = (request: IncomingMessage, response: ServerResponse): void => {
@@ -121,7 +121,7 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
     const hold = holds.get(name);
     if (name !== "" && hold === undefined)
       return sendProblem(response, "unknown_resource", {
-        detail: `this pod asks for no resource called ${name.slice(0, 253)}`,
+        detail: `this pod does not request the resource ${name.slice(0, 253)}`,
       });
     if (hold !== undefined)
       switch (`${method} ${verb}`) {
@@ -139,10 +139,10 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
     if (ofTask !== undefined && task !== undefined) return void ofTask(task, request, response);
     if (ofTask !== undefined)
       return sendProblem(response, "unknown_task", {
-        detail: "this pod is no attempt at a FencedTask: name one in the label fenceline.dev/task of the pod",
+        detail: "this pod does not belong to a FencedTask: set the pod label fenceline.dev/task",
       });
     sendProblem(response, "unknown_path", {
-      detail: `there is no ${asked.slice(0, 300)}: check the address`,
+      detail: `no route for ${asked.slice(0, 300)}: check the method and path`,
     });
   };
 

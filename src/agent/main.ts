@@ -1,6 +1,6 @@
 /**
- * `fenceline agent`: the sidecar that holds a pod's rights. It has no rights in Kubernetes and loads no library: what it
- * may import is small, because it stands beside every worker.
+ * `fenceline agent`: the sidecar that holds a pod's leases. It has no Kubernetes permissions, and imports no
+ * third-party library because it runs in every worker pod.
  */
 import path from "node:path";
 import { AgentConfigError, lostExitCode, readAgentConfig } from "../api/agent-config.ts";
@@ -30,17 +30,17 @@ export interface AgentEnvironment {
   moments: Moments;
   process: ProcessLike;
   stderr: { write(text: string): unknown };
-  /** Frees all that is garbage. */
+  /** Runs a full garbage collection. */
   collect: () => void;
 }
 
-/** How often the garbage collector is run by hand, in milliseconds. */
+/** Interval between forced garbage collections. */
 const collectEveryMs = 15 * 60_000;
 
-/** The kubelet waits 2 s at least before it kills: what is not given back by then runs out. */
+/** The kubelet allows at least 2 s before SIGKILL. Leases that are not released in time expire. */
 const releaseBoundMs = 1800;
 
-/** Runs until it is stopped. Where it cannot begin it ends at once, and gives nothing back: an app may be at work. */
+/** Runs until stopped. A startup failure exits without releasing leases, because the application may be running. */
 export const runAgent = async (environment: AgentEnvironment): Promise<void> => {
   try {
     await serve(environment);
@@ -119,7 +119,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
       return task !== undefined && view?.state === "lost" && view.reason !== "released" ? lostExitCode : 0;
     },
   });
-  lifecycle.onStop("rights", releaseBoundMs, () => podHolds.end());
+  lifecycle.onStop("leases", releaseBoundMs, () => podHolds.end());
   podHolds.start();
   followGrants?.();
   const [local, probes] = await Promise.all([

@@ -74,13 +74,13 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const containers = new Set<string>();
   let phase: "asking" | "complete" | "failed" | "skipped" | "ended" = "asking";
   let failure: HoldFailure | undefined;
-  /** The gate has reported the failure: when it asks again, the kubelet tries again. */
+  /** The gate container has received the failure, so another request means that the kubelet restarted it. */
   let reported = false;
-  /** The app was allowed to start: from now on a loss is reported to it; before, the pod just asks again. */
+  /** The application was allowed to start. Until then, a lost lease is reacquired instead of reported. */
   let opened = false;
   let round = new AbortController();
   let decided = Promise.withResolvers<void>();
-  /** All holds are being changed together: what they report meanwhile is ignored. */
+  /** Suppresses change handling while all holds are updated together. */
   let changing = false;
   /** When a lease was lost. */
   let lostAt: MonoTime | undefined;
@@ -138,7 +138,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     decided.resolve();
   };
 
-  /** Until this round is decided, or `signal` is aborted. */
+  /** Waits until this acquisition round has a result or `signal` is aborted. */
   const decision = async (signal: AbortSignal): Promise<void> => {
     const stopped = Promise.withResolvers<void>();
     signal.addEventListener("abort", () => stopped.resolve(), { once: true });
@@ -149,14 +149,14 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
 
   const fail = async (why: HoldFailure): Promise<void> => {
     failure = why;
-    log.warn({ error: why.detail }, "the app does not start");
+    log.warn({ error: why.detail }, "cannot start the application");
     decide("failed");
     await giveAllBack();
   };
 
   const skipTurn = async (why: string): Promise<void> => {
-    log.info({ why }, "the pod skips its turn");
-    skip.leave(`fenceline: this turn is skipped: ${why}`);
+    log.info({ why }, "skipping this run");
+    skip.leave(`fenceline: this run is skipped: ${why}`);
     decide("skipped");
     await giveAllBack();
   };
@@ -180,7 +180,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
       if (asksOnce || (until !== undefined && clock.mono() >= until)) return end;
       const { detail } = failureOf(hold.resource, end);
       hold.trouble(detail);
-      log.warn({ resource: hold.resource, error: detail }, "not granted: asking again later");
+      log.warn({ resource: hold.resource, error: detail }, "lease not granted; retrying");
       const pause = Math.min(acquireRetryMs(failures, undefined, random), left ?? Infinity);
       if (!(await slept(clock, pause, signal))) return undefined;
     }
@@ -199,18 +199,18 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
       if (signal.aborted) return;
       if (end === undefined) continue;
       const why = failureOf(hold.resource, end);
-      // What was begun and lost is no turn to skip.
+      // A run that already started and lost its lease must fail instead of being skipped.
       return wait === "Skip" && end.kind === "busy" && !opened ? skipTurn(why.detail) : fail(why);
     }
     for (const hold of holds) hold.settle();
-    // settle() reads each state. That may have reported a loss, and begun the next round.
+    // Saving evaluates each lease's state, which may have detected a loss and started the next round.
     if (signal.aborted) return;
     const refusal = await task?.begin(signal);
     if (signal.aborted) return;
     if (refusal !== undefined)
       return fail({
         kind: "failed",
-        detail: `task ${task?.name}: refused (${refusal.code}): ${refusal.detail}`,
+        detail: `task ${task?.name}: rejected (${refusal.code}): ${refusal.detail}`,
       });
     saved.open();
     opened = true;
@@ -234,7 +234,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     changing = false;
     ask(signal, Promise.all(returning)).catch((error: unknown) => {
       const failed = errorOf(error);
-      log.error({ error: failed }, "asking for the pod's rights failed: beginning anew");
+      log.error({ error: failed }, "cannot acquire the pod's leases; retrying");
       void slept(clock, 1000, signal).then((whole) => {
         if (whole) begin(false);
       });
@@ -298,7 +298,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
       if (containers.size > mostContainers && oldest !== undefined) containers.delete(oldest);
       const over = phase === "failed" || lostHold() !== undefined || holds.some((hold) => hold.finished());
       if (!again || !over || phase === "ended") return;
-      log.info({ container }, "a container of the app started again: a new attempt");
+      log.info({ container }, "application container restarted; starting a new attempt");
       begin(true);
     },
     async gate(signal) {
@@ -331,7 +331,7 @@ const failureOf = (resource: string, end: NoRight): HoldFailure => {
     case "lost":
       return { kind: "lost", detail: `${resource}: lost before it was held: ${end.reason}` };
     case "refused":
-      return { kind: "failed", detail: `${resource}: refused (${end.code}): ${end.detail}` };
+      return { kind: "failed", detail: `${resource}: rejected (${end.code}): ${end.detail}` };
     case "unreachable":
       return { kind: "unreachable", detail: `${resource}: ${unreachableCause(end.code)}: ${end.detail}` };
   }

@@ -20,7 +20,7 @@ const refusal = (code: string, more = {}): Reply<never> => ({
 
 let folder: string;
 let clock: FakeClock;
-/** What the coordinator was told, and when. */
+/** Requests received by the coordinator, with their times. */
 let told: { at: number; what: string }[];
 let answers: { begin: Reply<{ checkpoint?: TaskCheckpoint }>[]; checkpoint: Reply<never>[] };
 let held: HeldBody | undefined;
@@ -78,8 +78,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-describe("an attempt is begun", () => {
-  it("once it is answered: silence, and a coordinator that cannot work, are asked again", async () => {
+describe("beginning an attempt", () => {
+  it("retries when the coordinator is unreachable or unavailable", async () => {
     answers.begin = [
       silent,
       refusal("store_unavailable", { retryAfterMs: 100 }),
@@ -95,7 +95,7 @@ describe("an attempt is begun", () => {
   });
 
   it.each(["task_ended", "stale_fencing_token", "unknown_task", "a_code_of_tomorrow"])(
-    "not after %s, which is asked for once",
+    "does not retry after %s",
     async (code) => {
       answers.begin = [refusal(code)];
       expect(await agent().begin(signal)).toMatchObject({ code });
@@ -103,7 +103,7 @@ describe("an attempt is begun", () => {
     },
   );
 
-  it("no more once the right has ended", async () => {
+  it("stops retrying when the lease ends", async () => {
     const over = new AbortController();
     answers.begin = Array.from({ length: 99 }, () => silent);
     const begun = agent().begin(over.signal);
@@ -115,7 +115,7 @@ describe("an attempt is begun", () => {
     expect(told).toHaveLength(length);
   });
 
-  it("once for each token: the next agent beside the same app takes it up, and after a loss it is begun anew", async () => {
+  it("begins once per token, even across agent restarts", async () => {
     answers.begin = [ok({ checkpoint: { sequence: 7, value: "row 7" } }), ok({})];
     await agent().begin(signal);
     const next = agent();
@@ -141,7 +141,7 @@ describe("checkpoints", () => {
     told = [];
   });
 
-  it("the first goes at once; of those that come faster than one in two seconds the last one wins and answers all", async () => {
+  it("sends the first immediately and coalesces later ones to one per two seconds", async () => {
     const first = keep(1);
     await clock.advance(0);
     const all = [first, ...[2, 3, 4].map((sequence) => keep(sequence))];
@@ -158,14 +158,14 @@ describe("checkpoints", () => {
     expect(await later).toMatchObject(kept(5));
   });
 
-  it("one whose answer was lost may be repeated: while it is on its way, and later", async () => {
+  it("deduplicates a repeated checkpoint, whether in flight or stored", async () => {
     const [first, again] = [keep(1), keep(1)];
     await clock.advance(100);
     expect(await Promise.all([first, again, keep(1)])).toMatchObject([kept(1), kept(1), kept(1)]);
     expect(told).toHaveLength(1);
   });
 
-  it("an older sequence, or the same with another value, is refused", async () => {
+  it("rejects an older sequence, or the same sequence with a different value", async () => {
     const first = keep(5);
     const odd = { kind: "refused", problem: { code: "checkpoint_out_of_order" } };
     expect(await Promise.all([keep(4), keep(5, "other")])).toMatchObject([odd, odd]);
@@ -175,7 +175,7 @@ describe("checkpoints", () => {
     expect(told).toHaveLength(1);
   });
 
-  it("what the coordinator refuses is not kept, and may be given anew", async () => {
+  it("discards a rejected checkpoint and allows it to be resubmitted", async () => {
     answers.checkpoint = [refusal("stale_fencing_token")];
     const first = keep(1);
     await clock.advance(100);
@@ -186,7 +186,7 @@ describe("checkpoints", () => {
     expect(await again).toMatchObject(kept(1));
   });
 
-  it("a coordinator that does not answer is asked on; when the right ends, all who wait are told", async () => {
+  it("retries an unreachable coordinator and fails pending calls when the lease ends", async () => {
     answers.checkpoint = Array.from({ length: 99 }, () => silent);
     const waiting = [keep(1), keep(2)];
     await clock.advance(5000);
@@ -198,7 +198,7 @@ describe("checkpoints", () => {
     expect(await task.end("Succeeded")).toMatchObject(lost);
   });
 
-  it("the end is told after them, and waits for no pause", async () => {
+  it("flushes pending checkpoints without delay before reporting the outcome", async () => {
     void keep(1);
     await clock.advance(0);
     void keep(2);

@@ -1,6 +1,6 @@
 /**
- * The FencedTask that the pod is an attempt at. The coordinator is asked before the app starts; from then on what the app says
- * of its work goes there, under the token that is held at that moment.
+ * The pod's attempt at a FencedTask. Registers it with the coordinator before the application starts, then forwards
+ * checkpoints and the outcome under the current fencing token.
  */
 import path from "node:path";
 import { errorOf } from "../core/message.ts";
@@ -20,24 +20,24 @@ export type Said<T> = { kind: "ok"; value: T } | { kind: "refused"; problem: Pro
 export interface PodTask {
   /** `namespace/name`. */
   readonly name: string;
-  /** Asks until the attempt is taken, then resolves with nothing; or with why it is not. */
+  /** Registers the attempt, with retries. Resolves with the problem if it is rejected. */
   begin(signal: AbortSignal): Promise<ProblemAnswer | undefined>;
-  /** The last one that is kept, of this attempt or one before it. */
+  /** The latest stored checkpoint, from this attempt or an earlier one. */
   checkpoint(): TaskCheckpoint | undefined;
-  /** Resolves when this one, or a later one, is kept. */
+  /** Resolves when this checkpoint or a later one is stored. */
   keep(checkpoint: TaskCheckpoint): Promise<Said<{ sequence: number }>>;
-  /** Resolves when the last checkpoint that was given has its answer; it waits for no pause. */
+  /** Sends any pending checkpoint, bypassing the rate limit, and waits for the response. */
   flush(): Promise<void>;
-  /** The app's own word on how its work ended. What it said before is said first. */
+  /** Flushes pending checkpoints, then reports the application's outcome. */
   end(outcome: "Succeeded" | "Failed", reason?: string): Promise<Said<TaskSeen>>;
 }
 
 export interface PodTaskDeps extends RuntimeDeps {
   name: string;
-  /** What the task calls the attempt. */
+  /** The attempt's ID in the task status. */
   id: string | undefined;
   hold: Pick<ResourceHold, "resource" | "held" | "subscribe">;
-  /** Where the app finds what concerns the resource. */
+  /** The resource's directory in the volume shared with the application. */
   folder: string;
   client: Pick<TaskClient, "begin" | "checkpoint" | "end">;
   saved: Pick<SavedHolds, "task" | "saveTask">;
@@ -52,12 +52,12 @@ export const makePodTask = (deps: PodTaskDeps): PodTask => {
   const { name, id, hold, folder, client, saved, clock, random, log } = deps;
   const file = path.join(folder, "checkpoint");
   let known: SavedTask | undefined = saved.task();
-  /** Aborted when the right that is held now ends. */
+  /** Aborted when the current lease ends. */
   let right = new AbortController();
-  /** The last one that was given, until it is refused, and what becomes of it. */
+  /** The latest submitted checkpoint and its result. Cleared on rejection. */
   let given: { checkpoint: TaskCheckpoint; answer: Promise<Said<{ sequence: number }>> } | undefined;
 
-  /** For the next agent, and for the app's next start. */
+  /** Persists the state for a restart of the agent or the application. */
   const save = (now: SavedTask): void => {
     saved.saveTask(now);
     if (now.checkpoint === undefined) fs.rmSync(file, { force: true });
@@ -65,7 +65,7 @@ export const makePodTask = (deps: PodTaskDeps): PodTask => {
     known = now;
   };
 
-  /** Asks until there is an answer that lasts; undefined where `over` was aborted before there was any. */
+  /** Retries until a final response. Resolves with undefined if aborted without a response. */
   const answered = async <T>(
     ask: () => Promise<Reply<T>>,
     over: AbortSignal,
@@ -73,21 +73,22 @@ export const makePodTask = (deps: PodTaskDeps): PodTask => {
     const patiently = async (): Promise<Reply<T>> => {
       const reply = await ask();
       if (reply.kind !== "silent" || over.aborted) return reply;
-      log.warn({ task: name, error: reply.message }, "no answer about the task: asking again");
-      // While the right is held, its renewals get through: so will this.
+      log.warn({ task: name, error: reply.message }, "task request got no response; retrying");
+      // While the lease is held, renewals reach the coordinator, so treat any failure as transient.
       return { ...reply, lasting: false };
     };
     const last = await insist({ clock, random }, Infinity, patiently, over);
     return last.kind === "silent" ? undefined : last;
   };
 
-  /** Says something under the right that is held now, for as long as it is. */
+  /** Sends a request under the current lease, retrying until that lease ends. */
   const say = async <T>(ask: (held: HeldBody, over: AbortSignal) => Promise<Reply<T>>): Promise<Said<T>> => {
     const held = hold.held();
     const over = right.signal;
     const said = held && (await answered(() => ask(held, over), over));
     return (
-      said ?? refused("lost", `${hold.resource}: the right ended before the task ${name} had this on record`)
+      said ??
+      refused("lost", `${hold.resource}: the lease ended before the update to task ${name} was confirmed`)
     );
   };
 
@@ -96,14 +97,14 @@ export const makePodTask = (deps: PodTaskDeps): PodTask => {
     const said = await say((held, over) =>
       client.checkpoint(name, { ...held, ...checkpoint }, answerMs, over),
     );
-    // After a loss the task may have been begun anew meanwhile.
+    // A new attempt may have begun in the meantime, after a lease loss.
     if (said.kind === "refused" || begun === undefined || known !== begun) return said;
     try {
       save({ ...begun, checkpoint });
     } catch (error) {
       log.error(
         { task: name, error: errorOf(error) },
-        "a checkpoint is kept, and cannot be shown to the app",
+        "checkpoint stored, but its local file cannot be written",
       );
     }
     return said;
@@ -121,7 +122,7 @@ export const makePodTask = (deps: PodTaskDeps): PodTask => {
     name,
     async begin(signal) {
       const held = hold.held();
-      // An agent that starts beside a running app asks for nothing new.
+      // A restarted agent does not register the same token again.
       if (held === undefined || known?.token === held.token.toString()) return undefined;
       const body = { ...held, ...(id === undefined ? {} : { id }) };
       const said = await answered(() => client.begin(name, body, answerMs, signal), signal);
@@ -130,7 +131,7 @@ export const makePodTask = (deps: PodTaskDeps): PodTask => {
       const { checkpoint } = said.value;
       given = undefined;
       save({ token: held.token.toString(), checkpoint });
-      log.info({ task: name, token: held.token, checkpoint: checkpoint?.sequence }, "the task is begun");
+      log.info({ task: name, token: held.token, checkpoint: checkpoint?.sequence }, "task attempt started");
       return undefined;
     },
     checkpoint: () => known?.checkpoint,
@@ -142,13 +143,13 @@ export const makePodTask = (deps: PodTaskDeps): PodTask => {
           return given?.answer ?? { kind: "ok", value: { sequence } };
         return refused(
           "checkpoint_out_of_order",
-          `sequence ${sequence}: there is a checkpoint ${last.sequence} already: go on from it, with a higher one`,
+          `sequence ${sequence}: checkpoint ${last.sequence} already exists: resume from it and use a higher sequence`,
         );
       }
       const mine = { checkpoint, answer: checkpoints.keep(checkpoint) };
       given = mine;
       const said = await mine.answer;
-      // What was refused may be given again.
+      // Allow a rejected checkpoint to be resubmitted.
       if (said.kind === "refused" && given === mine) given = undefined;
       return said;
     },

@@ -1,7 +1,7 @@
 /**
- * One resource of the pod: the attempt that stands for it now, what the app is shown of it, and what is remembered.
+ * Tracks one resource of the pod: its current attempt, the application's files and the saved state.
  *
- * An attempt that ended never holds again; a hold may be given the next one.
+ * An attempt that has ended never regains the lease; the hold starts a new attempt instead.
  */
 import { traceIdOf } from "../api/headers.ts";
 import type { LossReason } from "../core/loss.ts";
@@ -29,7 +29,7 @@ export interface ResourceHoldDeps {
 }
 
 export interface ResourceHold {
-  /** Without the namespace. */
+  /** The resource name without its namespace. */
   readonly name: string;
   /** `namespace/name`. */
   readonly resource: string;
@@ -53,7 +53,7 @@ export interface ResourceHold {
   letGo(): void;
   /** Forgets an attempt that is over. */
   forget(): void;
-  /** Writes the present state to the saved holds and to the app's files. Throws where they cannot be written. */
+  /** Writes the current state to the state volume and the application's files. Throws if a write fails. */
   settle(): void;
 }
 
@@ -71,7 +71,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
   let current: HolderAttempt | undefined;
   let grant: Grant | undefined;
   let attempt: string | undefined;
-  /** Shown while no attempt stands for the resource. */
+  /** The state reported while there is no attempt. */
   let rest: HoldView = { state: "waiting", safeForMs: 0 };
   let finished = false;
 
@@ -94,7 +94,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       holding: `${JSON.stringify(holdingOf(resource, seen, moments))}\n`,
     });
 
-  // A gained right is saved before the app sees it; a lost one is hidden from the app before it is saved.
+  // Save a grant before the application sees it, but expose a loss before saving it.
   const settle = (): void => {
     const seen = view();
     if (!isLive(seen)) show(seen);
@@ -102,12 +102,12 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
     if (isLive(seen)) show(seen);
   };
 
-  /** What was logged last of a wait. */
+  /** The last logged reason for waiting. */
   let logged: string | undefined;
   const logWait = ({ state, trouble, detail }: HoldView): void => {
     const why = state === "waiting" ? (trouble ?? detail) : undefined;
     if (why !== undefined && why !== logged) log.info({ resource, why }, "waiting");
-    // An attempt that was asked for anew says nothing new.
+    // Keep the reason across retries so that it is logged only once.
     if (why !== undefined || state !== "waiting") logged = why;
   };
 
@@ -119,7 +119,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       settle();
     } catch (error) {
       const failed = errorOf(error);
-      log.error({ resource, error: failed }, "the state of a right cannot be written");
+      log.error({ resource, error: failed }, "cannot write the lease state");
     }
   };
 
@@ -193,7 +193,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       } else {
         const over = memory.deadline === undefined || memory.ended !== undefined;
         const safeForMs = over || memory.deadline === undefined ? 0 : moments.until(memory.deadline);
-        log.info({ resource, attempt, token: memory.grant.token, safeForMs }, "a right of the agent before");
+        log.info({ resource, attempt, token: memory.grant.token, safeForMs }, "restoring a saved lease");
         const holding = holder.hold({
           resource,
           attempt: memory.attempt,
@@ -245,7 +245,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
         grant = undefined;
         changed();
       }
-      // It may have been granted too late to be a right.
+      // The grant may have arrived too late to be usable.
       await releaseOf(holding);
       return end;
     },
@@ -257,7 +257,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
     giveBack,
     async finish() {
       finished = true;
-      // Should the agent end in the middle, the next one knows that this right is not to be renewed.
+      // Save first, so that an agent restarted during the release does not renew this lease.
       changed();
       return giveBack("released");
     },
@@ -279,7 +279,7 @@ export const holdingOf = (resource: string, seen: HoldView, moments: Moments) =>
   token: seen.token?.toString() ?? null,
   guarantee: seen.guarantee ?? null,
   safeForMs: Math.floor(seen.safeForMs),
-  /** Milliseconds since the machine's boot, as in /proc/uptime: lets a reader judge by its own clock. */
+  /** The deadline in milliseconds since boot, which readers can compare with /proc/uptime. */
   safeUntilUptimeMs: isLive(seen) ? floorOf(moments.in(seen.safeForMs).uptime) : null,
   ...(seen.openEffects === undefined ? {} : { openEffects: seen.openEffects }),
   ...(seen.reason === undefined ? {} : { reason: seen.reason }),

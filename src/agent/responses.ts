@@ -1,4 +1,4 @@
-/** Answers of the local API. */
+/** Response helpers for the local API. */
 import type { ServerResponse } from "node:http";
 import { type ProblemCode, problems } from "../api/problem-codes.ts";
 
@@ -15,13 +15,15 @@ export const sendJson = (
 
 const isKnown = (code: string): code is ProblemCode => Object.hasOwn(problems, code);
 
-/** `code`: also one that a newer coordinator made up. */
+/** Also accepts unknown codes, which a newer coordinator may return. */
 export const sendProblem = (
   response: ServerResponse,
   code: ProblemCode | (string & {}),
   more: Record<string, unknown> & { detail: string },
 ): void => {
-  const { status, title } = isKnown(code) ? problems[code] : { status: 409, title: "It is refused." };
+  const { status, title } = isKnown(code)
+    ? problems[code]
+    : { status: 409, title: "The request was rejected." };
   const body = { type: `urn:fenceline:problem:${code}`, title, status, ...more, code };
   sendJson(response, status, body, "application/problem+json");
 };

@@ -1,7 +1,4 @@
-/**
- * What an agent keeps for the one that comes after it in the same pod, in a small volume of its own. Who finds nothing, or
- * nothing that can be read, has no right.
- */
+/** State that survives an agent restart, stored in a private volume. Missing or corrupt state means no lease is held. */
 import path from "node:path";
 import { type LossReason, parseLossReason } from "../core/loss.ts";
 import { parseCheckpoint, type TaskCheckpoint } from "../holder/task-client.ts";
@@ -10,30 +7,30 @@ import { fs } from "../runtime/builtin.ts";
 import { type Moment, readMoment } from "../runtime/moment.ts";
 import { replaceFile } from "./files.ts";
 
-/** Of one resource. */
+/** The saved state of one resource. */
 export interface SavedHold {
-  /** Written before the coordinator hears of it, so that it is the same acquisition after a restart. */
+  /** Saved before the first request, so that a restarted agent resumes the same acquisition. */
   attempt: string;
-  /** What was granted last, with the term that was answered last. */
+  /** The latest grant, with the most recently returned lease duration. */
   grant?: Grant;
-  /** Until when the right may be relied on. */
+  /** The lease is safe to use until this time. */
   deadline?: Moment;
-  /** The right is over, and why. */
+  /** Why the lease ended, if it has. */
   ended?: LossReason;
 }
 
-/** Of the FencedTask that the pod is an attempt at. */
+/** The saved state of the pod's FencedTask attempt. */
 export interface SavedTask {
-  /** The token under which the task took the attempt: a decimal string. */
+  /** The fencing token under which the attempt was registered, in decimal. */
   token: string;
-  /** The last one that is kept. */
+  /** The latest stored checkpoint. */
   checkpoint?: TaskCheckpoint | undefined;
 }
 
 export interface SavedHolds {
   read(name: string): SavedHold | undefined;
   write(name: string, memory: SavedHold | undefined): void;
-  /** Whether the app was ever let start. */
+  /** Whether the application has ever been allowed to start. */
   opened(): boolean;
   open(): void;
   task(): SavedTask | undefined;
@@ -80,11 +77,11 @@ const contentOf = (file: string): string | undefined => {
   }
 };
 
-/** Makes `folder` where it is missing. Throws where it cannot be written: then there is no restart that keeps a right. */
+/** Creates the directory if needed. Write errors are thrown, because an unsaved lease cannot survive a restart. */
 export const openSavedHolds = (folder: string): SavedHolds => {
   fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
   const file = (name: string) => path.join(folder, `${name}.json`);
-  // No resource is called like this: names have no underscore.
+  // Resource names have no underscore, so these file names cannot collide with them.
   const pod = path.join(folder, "pod_opened");
   const task = path.join(folder, "pod_task");
   return {

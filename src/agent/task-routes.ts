@@ -1,4 +1,4 @@
-/** What an app may say and ask of the FencedTask that it works at. */
+/** The FencedTask routes of the local API. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { checkpointBodyMax, checkpointMaxBytes } from "../api/agent-config.ts";
 import { parseCheckpoint } from "../holder/task-client.ts";
@@ -6,7 +6,7 @@ import { readBody } from "../runtime/http/plain-server.ts";
 import { sendJson, sendProblem } from "./responses.ts";
 import type { PodTask, Said } from "./pod-task.ts";
 
-/** What the body says; `{}` where there is none, undefined for what is no object in JSON. */
+/** Parses the body. Returns `{}` if it is empty, and undefined if it is not a JSON object. */
 const fieldsOf = async (request: IncomingMessage): Promise<Record<string, unknown> | undefined> => {
   const text = await readBody(request, checkpointBodyMax);
   if (text === "") return {};
@@ -27,7 +27,7 @@ const answer = async (response: ServerResponse, saying: Promise<Said<object>>): 
 
 type Route = (task: PodTask, request: IncomingMessage, response: ServerResponse) => unknown;
 
-/** By method and last part of the path. */
+/** Keyed by HTTP method and last path segment. */
 export const taskRoutes: ReadonlyMap<string, Route> = new Map<string, Route>([
   [
     "GET resume",
@@ -44,7 +44,7 @@ export const taskRoutes: ReadonlyMap<string, Route> = new Map<string, Route>([
       if (checkpoint !== undefined && Buffer.byteLength(checkpoint.value) <= checkpointMaxBytes)
         return answer(response, task.keep(checkpoint));
       sendProblem(response, "invalid_request", {
-        detail: `give {"sequence": 1, "value": "…"}: a whole number that grows, and a text of at most ${checkpointMaxBytes} bytes`,
+        detail: `expected {"sequence": 1, "value": "…"} with an increasing integer and a string of at most ${checkpointMaxBytes} bytes`,
       });
     },
   ],
@@ -56,7 +56,7 @@ export const taskRoutes: ReadonlyMap<string, Route> = new Map<string, Route>([
       const reason = body?.["reason"];
       if (body !== undefined && (reason === undefined || typeof reason === "string"))
         return answer(response, task.end("Failed", reason));
-      sendProblem(response, "invalid_request", { detail: 'give {"reason": "…"}, or nothing' });
+      sendProblem(response, "invalid_request", { detail: 'expected {"reason": "…"} or an empty body' });
     },
   ],
 ]);

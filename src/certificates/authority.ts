@@ -1,4 +1,4 @@
-/** Our own certificate authority, kept in a Secret of type kubernetes.io/tls and changed by compare-and-set alone. */
+/** The managed CA, stored in a kubernetes.io/tls Secret and updated only by compare-and-set. */
 import type { SecretObject } from "../api/k8s.ts";
 import { secretKind } from "../kube/kinds.ts";
 import type { Draft, KubeClient, Ref } from "../kube/types.ts";
@@ -16,16 +16,16 @@ import { bundleOf, type Keys, type Lives, nextStep, type RotationStep, validity 
 
 export interface Authority {
   /**
-   * Takes every rotation step that is due, and resolves with the bundle of trusted authorities. `spread`: the bundle that
-   * all namespaces and the webhook configuration have by now; undefined: none yet. Rejects where the Secret can neither
-   * be read nor written.
+   * Performs every due rotation step and resolves with the CA bundle. The first argument is the bundle already
+   * published to all namespaces and the webhook configuration, if any.
+   * @throws if the Secret cannot be read or written.
    */
   rotate(spread: string | undefined, signal?: AbortSignal): Promise<string>;
   /** Keeps a copy of the Secret, and recreates a deleted Secret from it. Resolves with whether it exists now. */
   preserve(signal?: AbortSignal): Promise<boolean>;
 }
 
-/** Where each part stands in the Secret. `ca.crt` is for everybody to trust, the keys are for us. */
+/** The Secret's keys for each key pair. Only the bundle in `ca.crt` is published. */
 const fields = {
   serving: ["tls.crt", "tls.key"],
   authority: ["authority.crt", "authority.key"],
@@ -36,7 +36,7 @@ const bundleField = "ca.crt";
 const decode = (text: string | undefined): string => Buffer.from(text ?? "", "base64").toString();
 const encode = (text: string): string => Buffer.from(text).toString("base64");
 
-/** A damaged pair is none: whoever starts with it could not serve. */
+/** Treats a corrupt key pair as missing, because a server could not start with it. */
 const readKeys = (secret: SecretObject | undefined): Keys => {
   const pair = ([cert, key]: readonly [string, string]): Pair | undefined => {
     const read = { cert: decode(secret?.data?.[cert]), key: decode(secret?.data?.[key]) };
@@ -97,7 +97,7 @@ export const makeAuthority = (deps: {
         return keys;
       case "found": {
         const authority = await newAuthority();
-        // Other replicas show what the one before signed for a while yet.
+        // The previous CA stays trusted: other replicas serve its certificate until they reload.
         return { ...keys, authority, next: undefined, serving: await sign(authority) };
       }
       case "announce":
@@ -130,7 +130,7 @@ export const makeAuthority = (deps: {
       throw new Error(
         `cannot write Secret ${ref.namespace}/${ref.name}: ${result.message}: see deploy/rbac for the Role`,
       );
-    // Somebody else was faster, or nobody knows: what is there now decides.
+    // A conflict or an unknown outcome: the caller reads the Secret again.
     return false;
   };
 
@@ -171,7 +171,9 @@ export const makeAuthority = (deps: {
           await clock.sleep(200 * failures, signal);
         }
       }
-      throw new Error(`Secret ${ref.namespace}/${ref.name} changes under every try to write it`);
+      throw new Error(
+        `cannot update Secret ${ref.namespace}/${ref.name}: repeated write conflicts or timeouts`,
+      );
     },
   };
 };

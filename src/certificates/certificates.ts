@@ -1,4 +1,4 @@
-/** The leader's work on certificates: keep our own authority, or follow somebody else's, and publish it to whom it concerns. */
+/** Maintains the managed CA, or follows an external one, and publishes the CA bundle. */
 import type { ControllerConfig } from "../api/config.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
 import { authorityKey, authorityMap, webhookName } from "../api/injection.ts";
@@ -17,15 +17,15 @@ import { makeTrust, type Trust } from "./trust.ts";
 import { messageOf } from "../core/message.ts";
 
 export interface Certificates {
-  /** Where a server of ours finds its certificate. */
+  /** The source of the serving certificate. */
   readonly source: CertificateSource;
-  /** Makes what is missing, so that a server can start. Any replica may do it. */
+  /** Creates missing certificates so that the server can start. Safe on any replica. */
   prepare(): Promise<void>;
-  /** A FencedResource, or a pod that opted in, is in this namespace. */
+  /** Reports a namespace that needs the bundle because it has a FencedResource or an injected pod. */
   changed(namespace: string): void;
-  /** Every replica's part: restores the Secret if it is deleted, until `signal` is aborted. */
+  /** Runs on every replica until `signal` is aborted, and restores the Secret if it is deleted. */
   preserve(events: EventRecorder, signal: AbortSignal): Promise<void>;
-  /** The leader's part, until `signal` is aborted. */
+  /** Runs rotation and publication on the leader until `signal` is aborted. */
   run(signal: AbortSignal): Promise<void>;
 }
 
@@ -47,7 +47,7 @@ const certificateSecret = (
       const text = found.outcome === "found" ? found.object.data?.[key] : undefined;
       if (text === undefined)
         throw new Error(
-          `Secret ${ref.namespace}/${ref.name} has no ${key}: make it of type kubernetes.io/tls`,
+          `Secret ${ref.namespace}/${ref.name} has no ${key}: use a Secret of type kubernetes.io/tls`,
         );
       return Buffer.from(text, "base64");
     };
@@ -90,14 +90,14 @@ export const makeCertificates = (
   const pollMs = managed === undefined ? 60_000 : checkMs(managed);
   let trust: Trust | undefined;
 
-  /** The CA bundle in a Secret that is not ours to write; undefined where it has none. */
+  /** Reads the CA bundle, if any, from an externally managed Secret. */
   const foreign = async (signal: AbortSignal): Promise<string | undefined> => {
     const found = await client.get(secretKind, ref, signal);
     const text = found.outcome === "found" ? found.object.data?.["ca.crt"] : undefined;
     return text === undefined || text === "" ? undefined : Buffer.from(text, "base64").toString();
   };
 
-  /** Those that `changed` was called with since this process started. */
+  /** Namespaces passed to `changed` since the process started. */
   const heard = new Set<string>();
   const namespaces = (): Set<string> =>
     new Set([...heard, ...resources.list().map(({ metadata }) => metadata.namespace ?? "")]);

@@ -39,40 +39,40 @@ const step = (changed: Partial<Keys>, seconds: number, { spread = false, named =
   return nextStep({ ...all, trusted }, at(seconds), { lives, names: named, spread }).step;
 };
 
-describe("what is due", () => {
+describe("certificate rotation", () => {
   const backdate = backdateSeconds(lives.authoritySeconds);
 
-  test("nothing, while everything is young", () => expect(step({}, 5_000)).toBe("nothing"));
-  test("everything, where nothing is", () =>
+  test("does nothing while all certificates are fresh", () => expect(step({}, 5_000)).toBe("nothing"));
+  test("creates a CA when none exists", () =>
     expect(step({ authority: undefined, serving: undefined }, 0)).toBe("found"));
-  test("everything, where what is there cannot be read", () =>
+  test("creates a CA when the existing one is corrupt", () =>
     expect(step({ authority: { cert: "?", key: "?" } }, 0)).toBe("found"));
-  test("a serving certificate at two thirds of its life", () => {
+  test("renews the serving certificate at two thirds of its lifetime", () => {
     const twoThirds = 6_000 - backdateSeconds(lives.servingSeconds);
     expect(step({}, twoThirds - 1)).toBe("nothing");
     expect(step({}, twoThirds)).toBe("sign");
   });
-  test("a serving certificate where it is missing or has not the names", () => {
+  test("issues a serving certificate when it is missing or lacks a name", () => {
     expect(step({ serving: undefined }, 1)).toBe("sign");
     expect(step({}, 1, { named: ["elsewhere.svc"] })).toBe("sign");
   });
-  test("a serving certificate where another authority signed it", () =>
+  test("reissues a serving certificate signed by another CA", () =>
     expect(step({ authority: second, trusted: second.cert + first.cert }, 24_001)).toBe("sign"));
-  test("the next authority at two thirds of this one's life", () => {
+  test("creates the next CA at two thirds of the current CA's lifetime", () => {
     expect(step({}, 24_000 - backdate - 1)).toBe("sign");
     expect(step({}, 24_000 - backdate)).toBe("announce");
   });
-  test("the next one signs only once it is trusted everywhere, and for long enough", () => {
+  test("promotes the next CA only after publication and the propagation delay", () => {
     const both = { next: second };
     expect(step(both, 26_999, { spread: true })).toBe("sign");
     expect(step(both, 27_000, { spread: false })).toBe("sign");
     expect(step(both, 27_000, { spread: true })).toBe("promote");
   });
-  test("the next one signs at once where this one has expired", () =>
+  test("promotes the next CA immediately when the current one has expired", () =>
     expect(step({ next: second }, 36_000)).toBe("promote"));
-  test("everything begins anew where all of them have expired", () =>
+  test("creates a CA when all existing ones have expired", () =>
     expect(step({ next: second }, 24_000 + 36_000)).toBe("found"));
-  test("who has expired is trusted no longer", async () => {
+  test("removes an expired CA from the bundle", async () => {
     const serving = await servingAt(36_000, second);
     const later = { authority: second, serving, trusted: first.cert + second.cert };
     expect(step(later, 35_699)).toBe("nothing");
@@ -81,12 +81,12 @@ describe("what is due", () => {
   });
 });
 
-test("a bundle has each authority once", () => {
+test("deduplicates CAs in a bundle", () => {
   expect(splitBundle(bundleOf(first.cert, [first, second], at(24_001)))).toEqual([first.cert, second.cert]);
 });
 
 describe("certificates", () => {
-  test("say what they are", () => {
+  test("have the expected names, issuer, validity and CA flag", () => {
     const serving = readCertificate(keys.serving?.cert ?? "");
     expect(names.every((name) => serving?.isFor(name))).toBe(true);
     expect(serving?.signedBy(first.cert)).toBe(true);
@@ -97,13 +97,13 @@ describe("certificates", () => {
     expect(readCertificate("no certificate")).toBeUndefined();
   });
 
-  test("belong to one key alone", () => {
+  test("match only their own private key", () => {
     expect(belongTogether(first)).toBe(true);
     expect(belongTogether({ cert: first.cert, key: second.key })).toBe(false);
     expect(belongTogether({ cert: first.cert, key: "damaged" })).toBe(false);
   });
 
-  test("are accepted by whoever trusts both authorities, whichever signed them", async () => {
+  test("are accepted from either CA by a client that trusts both", async () => {
     const now = wallTime(BigInt(Date.now()) * 1000n);
     const authorities = await Promise.all(
       ["old", "new"].map((name) => issueAuthority(name, validity(now, 3600))),

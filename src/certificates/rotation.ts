@@ -1,61 +1,61 @@
 /**
- * When a certificate is made anew, and who signs it.
+ * Decides when certificates are renewed and which CA signs them.
  *
- * | authority | does | leaves when |
+ * | CA | role | transition |
  * | --- | --- | --- |
- * | next | is trusted, signs nothing | it has been trusted everywhere for long enough: then it signs |
- * | signing | signs the serving certificate | at two thirds of its life a next one is made |
- * | retired | is trusted, signs nothing | it has expired |
+ * | next | trusted, does not sign | promoted once it has been trusted everywhere for long enough |
+ * | signing | signs the serving certificate | its successor is created at two thirds of its lifetime |
+ * | retired | trusted, does not sign | removed when it expires |
  *
- * So whoever trusts the whole bundle accepts the serving certificate at every moment, also the one that another replica
- * still shows. The serving certificate is signed anew at two thirds of its own life.
+ * A client that trusts the bundle therefore always accepts the serving certificate, including an older one on another
+ * replica. The serving certificate is renewed at two thirds of its own lifetime.
  */
 import { type WallTime, wallTime } from "../core/time.ts";
 import { type Certificate, type Pair, readCertificate, splitBundle } from "../runtime/tls/x509.ts";
 
-/** Seconds. */
+/** Certificate lifetimes. */
 export interface Lives {
   servingSeconds: number;
   authoritySeconds: number;
 }
 
-/** What is kept in the Secret. */
+/** The contents of the Secret. */
 export interface Keys {
   serving: Pair | undefined;
   authority: Pair | undefined;
   next: Pair | undefined;
-  /** Every authority that is trusted, as one PEM. */
+  /** The PEM bundle of all trusted CAs. */
   trusted: string;
 }
 
 export type RotationStep =
   | { step: "nothing" }
-  /** To found an authority, as there is none that can sign: a new one is made, and signs at once. */
+  /** No CA can sign: create one and use it immediately. */
   | { step: "found" }
-  /** Make the next authority. */
+  /** Create the next CA and add it to the bundle. */
   | { step: "announce" }
-  /** The next authority signs from now on. */
+  /** Start signing with the next CA. */
   | { step: "promote"; authority: Pair }
   /** Sign a serving certificate. */
   | { step: "sign"; authority: Pair }
-  /** Nothing is made; the expired are trusted no longer. */
+  /** Remove expired CAs from the bundle. */
   | { step: "retire" };
 
 const seconds = (time: WallTime, more: number): WallTime =>
   wallTime(time + BigInt(Math.round(more * 1_000_000)));
 
-/** Clocks of others may be behind by this much. */
+/** Allowance for clients whose clocks are behind. */
 export const backdateSeconds = (life: number): number => Math.floor(Math.min(300, life / 20));
 
-/** How long an authority is trusted before it signs: longer than the kubelets take to bring it into every pod. */
+/** How long a new CA is trusted before it signs. Must exceed the time kubelets need to update every pod. */
 const announceSeconds = ({ authoritySeconds }: Lives): number => Math.min(86_400, authoritySeconds / 12);
 
 const twoThirds = ({ from, until }: Certificate): WallTime => wallTime(from + ((until - from) * 2n) / 3n);
 
-/** How often somebody should look, in milliseconds. */
+/** Interval between rotation checks. */
 export const checkMs = ({ servingSeconds }: Lives): number => Math.min(60_000, servingSeconds * 50);
 
-/** The bundle without what has expired, and with these authorities. */
+/** Adds CAs to the bundle and removes expired ones. */
 export const bundleOf = (trusted: string, more: readonly (Pair | undefined)[], now: WallTime): string => {
   const all = [
     ...splitBundle(trusted),
@@ -64,15 +64,15 @@ export const bundleOf = (trusted: string, more: readonly (Pair | undefined)[], n
   return [...new Set(all)].filter((pem) => (readCertificate(pem)?.until ?? now) > now).join("");
 };
 
-/** From `now` on for `life` seconds. */
+/** A validity period of the given number of seconds, backdated from `now`. */
 export const validity = (now: WallTime, life: number): { from: WallTime; until: WallTime } => {
   const from = seconds(now, -backdateSeconds(life));
   return { from, until: seconds(from, life) };
 };
 
 /**
- * What is to be done now. `spread`: the bundle has reached everybody that it was written for. `names`: of the serving
- * certificate.
+ * Returns the rotation step that is due. `spread` is true once the bundle is published everywhere. `names` are the
+ * required subject alternative names.
  */
 export const nextStep = (
   keys: Keys,

@@ -1,4 +1,4 @@
-/** Publishes the certificates to trust: the API server for the webhook, and the pods of each namespace with FencedResources. */
+/** Publishes the CA bundle to the webhook configuration and to each namespace with FencedResources. */
 import { authorityKey, authorityMap } from "../api/injection.ts";
 import { configMapKind, webhookConfigurationKind } from "../kube/kinds.ts";
 import { makeQueue, type QueueOptions } from "../kube/work-queue.ts";
@@ -6,9 +6,9 @@ import type { KubeClient, WriteResult } from "../kube/types.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 
 export interface Trust {
-  /** Writes the bundle wherever it is missing. Resolves with whether everybody has it by now. */
+  /** Writes the bundle where it is missing. Resolves with whether it is now published everywhere. */
   publish(bundle: string, signal: AbortSignal): Promise<boolean>;
-  /** A FencedResource appeared in a namespace: it must not wait for the next look. */
+  /** Queues a namespace with a new FencedResource without waiting for the next resync. */
   changed(namespace: string): void;
   /** A watch shows this bundle in the ConfigMap of a namespace; undefined if it was deleted. */
   observed(namespace: string, found: string | undefined): void;
@@ -22,7 +22,7 @@ export const makeTrust = (
   deps: RuntimeDeps & {
     metrics?: QueueOptions["metrics"];
     client: KubeClient;
-    /** The MutatingWebhookConfiguration whose `caBundle` is ours to write; undefined: somebody else's. */
+    /** The MutatingWebhookConfiguration to update. Undefined if its `caBundle` is managed externally. */
     webhook: string | undefined;
     /** Namespaces that have FencedResources. */
     namespaces: () => ReadonlySet<string>;
@@ -33,11 +33,11 @@ export const makeTrust = (
   const written = new Map<string, string>();
   let complaint: string | undefined;
 
-  /** Throws where trying again makes sense. A refusal is final: a namespace that is ending, or one that is not ours. */
+  /** Throws for retryable failures. A rejection is final: the namespace is terminating or access is denied. */
   const settled = (result: WriteResult<unknown>, what: string): void => {
     if (result.outcome === "ok" || result.outcome === "gone") return;
     if (result.outcome !== "refused") throw new Error(result.message);
-    log.warn({ what, error: result.message }, "the authorities cannot be written");
+    log.warn({ what, error: result.message }, "cannot publish the CA bundle");
   };
 
   const writeMap = async (namespace: string, wanted: string, signal: AbortSignal): Promise<void> => {
@@ -83,7 +83,7 @@ export const makeTrust = (
     const result = await client.update(webhookConfigurationKind, draft, signal);
     if (result.outcome === "ok") return true;
     if (complaint !== result.message)
-      log.warn({ webhook: name, error: result.message }, "caBundle not written");
+      log.warn({ webhook: name, error: result.message }, "cannot update caBundle");
     complaint = result.message;
     return false;
   };

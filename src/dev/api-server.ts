@@ -1,4 +1,4 @@
-/** The in-memory API server by HTTP, for `fenceline get`, `describe` and `watch` in processes of their own. */
+/** Serves the in-memory API server over HTTP for CLI commands such as `get`, `describe` and `watch`. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { HttpRequest, Transport } from "../kube/types.ts";
 import type { HttpsApp } from "../runtime/http/server.ts";
@@ -24,12 +24,12 @@ const sendLines = async (request: FastifyRequest, reply: FastifyReply, transport
   try {
     for await (const line of lines) reply.raw.write(`${line}\n`);
   } catch {
-    // The reader went away, or the server ends.
+    // The client disconnected or the server is stopping.
   }
   reply.raw.end();
 };
 
-/** Adds `/version`, `/api` and `/apis`. Who asks was let in before. */
+/** Adds `/version`, `/api` and `/apis`. An earlier hook authenticates the requests. */
 export const addKubeRoutes = (app: HttpsApp, transport: Transport): void => {
   void app.register(async (scope) => {
     scope.removeAllContentTypeParsers();

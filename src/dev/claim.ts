@@ -1,4 +1,4 @@
-/** A folder that one process at a time may use: the file `pid` in it says which. */
+/** Locks a directory for one process with a `pid` file. */
 import { existsSync, linkSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { messageOf } from "../core/message.ts";
@@ -6,25 +6,25 @@ import { readIfThere } from "../postgres/machine.ts";
 import { isAlive } from "../runtime/dev-server.ts";
 
 export interface FolderClaim {
-  /** Another process that has it, and lives. */
+  /** The PID of another live process that holds the lock. */
   other: number | undefined;
-  /** Gives up what was claimed. */
+  /** Releases the lock. */
   end(): void;
 }
 
-/** Node's own way to make the folders above too never ends where one cannot be made, as below /proc. */
+/** Avoids Node's recursive mkdir, which loops forever on paths that cannot be created, such as under /proc. */
 const makeFolder = (folder: string): void => {
   if (existsSync(folder)) return;
   makeFolder(path.dirname(folder));
   mkdirSync(folder, { mode: 0o700 });
 };
 
-/** Makes the folder, and claims it. What a killed process left behind claims nothing. */
+/** Creates and locks the directory. A lock left by a dead process is replaced. */
 export const claimFolder = (folder: string): FolderClaim => {
   try {
     makeFolder(path.resolve(folder));
   } catch (error) {
-    throw new Error(`cannot make ${folder}: ${messageOf(error)}`, { cause: error });
+    throw new Error(`cannot create ${folder}: ${messageOf(error)}`, { cause: error });
   }
   const file = path.join(folder, "pid");
   const own = `${file}.${process.pid}`;
@@ -32,13 +32,13 @@ export const claimFolder = (folder: string): FolderClaim => {
   try {
     for (;;) {
       try {
-        // All of it is there at once, or nothing.
+        // A hard link publishes the complete file atomically.
         linkSync(own, file);
         return { other: undefined, end: () => rmSync(file, { force: true }) };
       } catch (error) {
         if (!(error instanceof Error && "code" in error && error.code === "EEXIST")) throw error;
       }
-      // It may be gone by now.
+      // The file may have been removed in the meantime.
       const other = Number(readIfThere(file) ?? "");
       if (other === process.pid) return { other: undefined, end: () => rmSync(file, { force: true }) };
       if (other > 0 && isAlive(other)) return { other, end: () => {} };

@@ -1,9 +1,9 @@
 import { after, elapsed, type MonoTime, wallTime } from "../core/time.ts";
 import { type Clock, sleepBy } from "../runtime/clock.ts";
 
-/** A clock that runs, and can be moved on. */
+/** A real-time clock that tests can advance. */
 export interface MovableClock extends Clock {
-  /** Lets `ms` pass at once: what is due meanwhile happens in its order. Resolves when that is done. */
+  /** Advances by `ms` and resolves after firing the timers that become due, in order. */
   advance(ms: number): Promise<void>;
 }
 
@@ -50,11 +50,11 @@ export const makeMovableClock = (system: Clock): MovableClock => {
         entry.cancel();
         ahead += Math.max(0, elapsed(mono(), entry.due));
         entry.fire();
-        // What follows from it waits for nothing but promises.
+        // Let the promise callbacks triggered by the timer run.
         await system.sleep(0);
       }
       ahead += Math.max(0, elapsed(mono(), until));
-      // All others are due sooner by as much.
+      // Reschedule the remaining timers against the advanced clock.
       for (const entry of timers) {
         entry.cancel();
         start(entry);

@@ -1,4 +1,4 @@
-/** `fenceline dev`: what it takes from its flags, and what it says while it runs. */
+/** Flag handling and output of `fenceline dev`. */
 import { rmdirSync } from "node:fs";
 import path from "node:path";
 import { readProfiles } from "../server/config.ts";
@@ -32,13 +32,13 @@ export interface DevDeps {
 const wholeNumber = (flag: string, text: string, least: number, most: number): number => {
   const value = Number(text);
   if (Number.isInteger(value) && value >= least && value <= most && text.trim() !== "") return value;
-  throw new CliError("usage", `${flag} ${text}: give a whole number from ${least} to ${most}`);
+  throw new CliError("usage", `${flag} ${text}: expected an integer from ${least} to ${most}`);
 };
 
 const manifestsOf = (flags: DevFlags, say: (text: string) => void) =>
   (flags.file ?? []).flatMap((file) => {
     const { taken, left } = readManifests(file, flags);
-    if (left.length > 0) say(`${file}: left out, as there are no pods here: ${left.join(", ")}\n`);
+    if (left.length > 0) say(`${file}: skipped kinds that need a cluster: ${left.join(", ")}\n`);
     return taken;
   });
 
@@ -46,13 +46,13 @@ interface BannerParts {
   folder: string;
   keep: string | undefined;
   postgres: Postgres | undefined;
-  /** What the example acquires. */
+  /** The resource used in the example commands. */
   resource: string;
   paint: Paint;
   command: string;
-  /** Its files are not where commands look for them. */
+  /** The connection files are outside the default directory. */
   elsewhere: boolean;
-  /** The environment names a cluster, which commands would ask. */
+  /** KUBECONFIG is set, so commands would use that cluster. */
   namesCluster: boolean;
 }
 
@@ -63,8 +63,8 @@ const banner = (
   const isForgetful = services.length > 0 && dev.databaseUrlFile === undefined;
   const life =
     keep === undefined
-      ? "all of it in memory, and gone with Ctrl-C"
-      : `its state is kept in ${keep}${isForgetful ? ", but for payments: --postgres keeps them too" : ""}`;
+      ? "state is in memory and is lost on exit"
+      : `state is saved in ${keep}${isForgetful ? ", except the side-effect ledger (add --postgres to save it)" : ""}`;
   const facts = [
     ["coordinator", dev.server],
     ...services.map((name) => {
@@ -74,7 +74,7 @@ const banner = (
     ...(dev.databases?.map((where) => [
       "database",
       `${where} (guards added here ${keep === undefined ? "are removed on exit" : "stay, because of --keep"})`,
-    ]) ?? [["database", "none: the scratch boundary stands in"]]),
+    ]) ?? [["database", "none (using the in-memory scratch boundary)"]]),
     ...(dev.databaseUrlFile === undefined ? [] : [["database URL", dev.databaseUrlFile]]),
     ...(postgres === undefined ? [] : [["PostgreSQL", postgres.name]]),
     ["files", folder],
@@ -90,11 +90,11 @@ const banner = (
   const table = shellWord(`create table "${resource.split("/")[1]}" (id int primary key, packed_by text)`);
   const commands = [
     ...(elsewhere ? [`export FENCELINE_DEV=${shellWord(folder)}`] : []),
-    ...(namesCluster ? ["unset KUBECONFIG   # it names a cluster"] : []),
+    ...(namesCluster ? ["unset KUBECONFIG   # otherwise commands use that cluster"] : []),
     ...(databaseUrlFile === undefined ? [] : [`psql "$(cat ${shellWord(databaseUrlFile)})" -c ${table}`]),
     hold("alice"),
     hold("bob"),
-    `${command} dev pause alice   # bob has it next, and what alice still writes is refused`,
+    `${command} dev pause alice   # bob takes over, and further writes by alice are rejected`,
     `${command} get`,
   ];
   return [
@@ -106,20 +106,20 @@ const banner = (
   ].join("");
 };
 
-/** The folder, and the one that it was made in, unless others put something there. */
+/** Removes the directory and its `.fenceline` parent if they are empty. */
 const removeEmpty = (folder: string): void => {
   try {
     rmdirSync(folder);
     if (path.basename(path.dirname(folder)) === ".fenceline") rmdirSync(path.dirname(folder));
   } catch {
-    // In use.
+    // The directory is still in use.
   }
 };
 
-/** How long one that was just begun is waited for. */
+/** How long to wait for another instance that is still starting. */
 const startMs = 30_000;
 
-/** Claims the folder, or shows the one that runs there. Undefined where that is all that is to be done. */
+/** Locks the directory. If an instance is already running, prints its address and returns undefined. */
 const claimOrShow = async (
   flags: DevFlags,
   folder: string,
@@ -135,31 +135,31 @@ const claimOrShow = async (
   if (found === undefined)
     throw new CliError(
       "busy",
-      `process ${claim.other} has ${folder}, and does not serve: end it, or remove the file pid there`,
+      `process ${claim.other} has locked ${folder} but is not serving: stop it, or remove the pid file there`,
     );
-  const runs = `fenceline dev runs already, at ${found.server} (process ${found.pid})`;
-  const beside = "For another one beside it: FENCELINE_DEV=<folder> fenceline dev";
+  const runs = `fenceline dev is already running at ${found.server} (process ${found.pid})`;
+  const beside = "To start a second instance: FENCELINE_DEV=<directory> fenceline dev";
   const { output: _, port, lease, ...more } = flags;
   if (port !== devDefaults.port || lease !== devDefaults.lease || Object.keys(more).length > 0)
-    throw new CliError("busy", `${runs}, without these options: end it first. ${beside}`);
+    throw new CliError("busy", `${runs}, without these options: stop it first. ${beside}`);
   stdout.write(flags.output === "json" ? `${JSON.stringify(found)}\n` : `${runs}. ${beside}\n`);
   return undefined;
 };
 
-/** Starts it, or shows the one that runs. Resolves when it serves; it ends by SIGINT or SIGTERM. */
+/** Starts the server, or prints the running instance. Resolves when ready; SIGINT or SIGTERM stops it. */
 export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
   const { env, stdout, clock, random, process } = deps;
   const { output, databaseUrlFile } = flags;
   const keep = flags.keep === undefined ? undefined : path.resolve(flags.keep);
   const json = output === "json";
-  if (output !== undefined && !json) throw new CliError("usage", `-o ${output}: give json`);
+  if (output !== undefined && !json) throw new CliError("usage", `-o ${output}: only json is supported`);
   if (databaseUrlFile !== undefined && flags.postgres === true)
-    throw new CliError("usage", "--postgres brings a database: leave it out, or --database-url-file");
+    throw new CliError("usage", "use either --postgres or --database-url-file");
   const port = wholeNumber("--port", flags.port, 0, 65_535);
   const leaseSeconds = wholeNumber("--lease", flags.lease, 3, 3600);
   const folder = devFolder(env);
   if (folder === undefined)
-    throw new CliError("usage", "there is no HOME: name a folder for its files by FENCELINE_DEV");
+    throw new CliError("usage", "HOME is not set: set FENCELINE_DEV to a directory for the connection files");
   const say = (text: string): void => void stdout.write(text);
   const line = (value: object): void => say(`${JSON.stringify(value)}\n`);
   const manifests = manifestsOf(flags, json ? () => {} : say);
@@ -178,7 +178,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
   };
   const interrupted = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => interrupted.abort());
-  // What was begun ends with it, whether it came to serve or not.
+  // Cleans up on startup failure as well as on shutdown.
   await using begun = new AsyncDisposableStack();
   begun.defer(() => {
     claim.end();
@@ -210,11 +210,11 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
     const dev = await runServer({ ...options, onEvent: json ? line : print });
     const rest = begun.move();
     dev.onStop("database", 10_000, () => rest.disposeAsync());
-    // By a signal before it listened to them itself.
+    // A signal arrived before the server installed its own handlers.
     if (interrupted.signal.aborted) return await dev.stop();
     if (json) line(dev.found);
     else {
-      // As it was called: npx finds it where the shell does not.
+      // The examples use a declared resource, and npx if this command was started through it.
       const declared = manifests
         .filter(({ kind }) => kind === "FencedResource")
         .map(({ metadata }) => keyOf(metadata))

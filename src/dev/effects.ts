@@ -1,6 +1,6 @@
 /**
- * Effects of the gateway in `fenceline dev`: kept in its database, else in memory behind the scratch boundary. The gateway
- * itself is loaded only where a manifest names a service.
+ * The side-effect ledger of `fenceline dev`, stored in its database or else in memory behind the scratch boundary. The
+ * gateway is loaded only if a manifest declares an upstream.
  */
 import type { DatabaseLogin } from "../api/database-login.ts";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
@@ -24,21 +24,21 @@ import type { HttpsApp } from "../runtime/http/server.ts";
 import type { Scratch } from "./scratch.ts";
 
 export interface DevEffects {
-  /** Stands in for the boundary of resources behind the gateway where there is no database. */
+  /** The boundary for Gateway resources when there is no database. */
   boundary: BoundaryDriver;
   /** Adds the gateway, the ledger over HTTP, and a list of all effects as `/dev/effects`. */
   extend(app: HttpsApp): void;
-  /** Resolves when no payment is on its way any more. */
+  /** Resolves when no upstream request is in flight. */
   settled(): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface DevEffectsOptions {
   database: DatabaseLogin | undefined;
-  /** By `namespace/name`: what manifests put behind the gateway. */
+  /** The gateway specs from the manifests, keyed by `namespace/name`. */
   services: ReadonlyMap<string, GatewaySpec>;
   profiles: CustomProfiles;
-  /** Who calls shows it, and may do all. */
+  /** The bearer token, which grants all permissions. */
   token: string;
   user: string;
   scratch: Scratch;
@@ -61,7 +61,7 @@ const openLedger = async ({
   if (!parsed.ok) throw new Error(parsed.message);
   const opened = openDatabase(parsed.address, clock);
   try {
-    // A guarded table would bring the schema along; a service has none.
+    // Guarding a table installs the schema, but a Gateway resource has no tables.
     await migrate(opened);
   } catch (error) {
     await opened.end();
@@ -70,7 +70,7 @@ const openLedger = async ({
   return { ledger: makePostgresLedger(opened), end: () => opened.end() };
 };
 
-/** Throws one line where the database cannot be used. */
+/** @throws if the database cannot be used. */
 export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEffects> => {
   const { services, profiles, token, user, scratch, clock, random } = options;
   const { ledger, end } = await openLedger(options);
@@ -81,7 +81,7 @@ export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEff
   const authorize: AdmissionDeps["authorize"] = async (authorization) =>
     authorization.replace(/^bearer +/i, "").trim() === token
       ? { user }
-      : problem("unauthenticated", "send the token of the file that fenceline dev wrote");
+      : problem("unauthenticated", "send the bearer token from the fenceline dev token file");
 
   return {
     async boundary({ namespace, name }) {

@@ -1,13 +1,13 @@
 /**
- * What can happen to a holder, done at the coordinator: it works for every program and on every system.
+ * Injects holder faults at the coordinator, so they work with any client and operating system.
  *
- * | fault | the coordinator | the holder |
+ * | fault | coordinator | holder |
  * | --- | --- | --- |
- * | `pause` | does not renew its lease any more, and answers as if it did | goes on and believes that it holds, as one that was frozen and has just woken up |
- * | `cut` | breaks off each of its calls | knows that it is not renewed, and stops when its term is over |
- * | `expire` | lets its lease run out now | hears of it with its next renewal |
- * | `lose-answer` | carries out its next call, and the answer gets lost | has to ask again |
- * | `resume` | ends `pause` and `cut` | hears the truth |
+ * | `pause` | acknowledges renewals without applying them | assumes it still holds the lease, as after a process pause |
+ * | `cut` | drops every request | sees renewals fail and stops at its deadline |
+ * | `expire` | expires the lease | detects the loss on its next renewal |
+ * | `lose-answer` | processes the next request and drops the response | must retry |
+ * | `resume` | ends `pause` and `cut` | sees the real lease state |
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { DevFault } from "../api/dev-faults.ts";
@@ -18,7 +18,7 @@ import { keyOf, makeLeases, type ResourceName } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { HttpsApp } from "../runtime/http/server.ts";
 
-/** One acquisition that called. */
+/** An acquisition attempt seen by the coordinator. */
 interface DevAttempt {
   id: string;
   resource: ResourceName;
@@ -29,29 +29,29 @@ interface DevAttempt {
   open: Set<FastifyRequest>;
 }
 
-/** Whom a fault met. */
+/** A holder affected by a fault. */
 export interface Met {
   resource: string;
-  /** As people know it. */
+  /** The holder's label, or else its attempt ID. */
   name: string;
 }
 
 export interface Faults {
   /**
-   * Does it to whoever is called `holder`: by its label, or by `namespace/name` of what it holds. Throws an Error that
-   * names those who are there where there is no such one.
+   * Applies a fault to a holder, identified by its label or by the `namespace/name` it holds.
+   * @throws if no holder matches; the message lists the candidates.
    */
   inject(fault: DevFault, holder: string): Promise<Met[]>;
 }
 
-/** Attempts that are remembered. */
+/** Maximum number of tracked attempts. */
 const remembered = 1000;
 
 const textOf = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);
 
 const breakOff = ({ raw }: FastifyRequest): void => void raw.socket.destroy();
 
-/** Adds what looks at every call of a holder. */
+/** Adds hooks that intercept every holder request. */
 export const addFaults = (
   app: HttpsApp,
   { client, onAcquire }: { client: KubeClient; onAcquire: (resource: ResourceName) => Promise<void> },
@@ -59,7 +59,7 @@ export const addFaults = (
   const attempts = new Map<string, DevAttempt>();
   const leases = makeLeases(client);
 
-  /** Also what an attempt says of its task, by the same attempt. */
+  /** Finds the attempt behind a lease or task request. */
   const callOf = (request: FastifyRequest): { verb: string; attempt: DevAttempt } | undefined => {
     const verb = /\/:name\/([a-z]+)$/.exec(request.routeOptions.url ?? "")?.[1];
     const body = (request.body ?? {}) as Record<string, unknown>;
@@ -75,7 +75,7 @@ export const addFaults = (
       losesAnswer: false,
       open: new Set(),
     };
-    // The one that called last is forgotten last.
+    // Reinsert the entry for LRU eviction.
     attempts.delete(id);
     attempts.set(id, attempt);
     const [oldest] = attempts.keys();
@@ -112,7 +112,7 @@ export const addFaults = (
     return payload;
   });
 
-  /** Who holds it now, as the Lease says. */
+  /** Reads the current holder's attempt ID from the Lease. */
   const holderOf = async (resource: ResourceName): Promise<string | undefined> => {
     const lease = await leases.get(resource);
     return lease?.view.holder === undefined ? undefined : attemptOf(lease.view.holder);
@@ -129,7 +129,7 @@ export const addFaults = (
 
   const nameOf = ({ label, id }: DevAttempt) => label ?? id;
 
-  /** The Lease says how long it lasts: what was promised to its holder is another matter. */
+  /** Shortens the Lease. The holder still relies on the duration it was granted. */
   const expire = async ({ resource }: DevAttempt): Promise<void> => {
     const lease = await leases.get(resource);
     if (lease === undefined) return;
@@ -166,8 +166,10 @@ export const addFaults = (
       const meant = among.filter(isCalled(holder));
       if (meant.length === 0) {
         const there = among.map((one) => `${nameOf(one)} (${keyOf(one.resource)})`).join(", ");
-        const nobody = fault === "resume" ? "nobody is paused or cut" : "nobody holds anything";
-        throw new Error(`there is no ${holder} to ${fault}: ${there === "" ? nobody : `there is ${there}`}`);
+        const nobody = fault === "resume" ? "no holder is paused or cut" : "no lease is held";
+        throw new Error(
+          `cannot apply ${fault}: holder ${holder} not found; ${there === "" ? nobody : `available: ${there}`}`,
+        );
       }
       await Promise.all(meant.map((attempt) => apply(fault, attempt)));
       return meant.map((attempt) => ({ resource: keyOf(attempt.resource), name: nameOf(attempt) }));

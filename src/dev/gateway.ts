@@ -1,4 +1,4 @@
-/** The shipped gateway, at the address of `fenceline dev`, before the services that manifests name. */
+/** Serves the production gateway on the `fenceline dev` port, for the upstreams declared in manifests. */
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { AdmissionDeps } from "../gateway/admission.ts";
 import { addGateway, type Gateway } from "../gateway/http.ts";
@@ -10,7 +10,7 @@ import type { HttpsApp } from "../runtime/http/server.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { makeGatewayMetrics } from "../runtime/metrics.ts";
 
-/** Patience with a service that says nothing: less than that of the server with its caller. */
+/** Upstream timeout. Shorter than the server's timeout for the client connection. */
 const answerMs = 80_000;
 
 export const addDevGateway = (
@@ -32,7 +32,7 @@ export const addDevGateway = (
     ...deps,
     upstreams,
     specOf: ({ namespace, name }) => services.get(`${namespace}/${name}`),
-    // Whoever wrote the manifest allows it.
+    // In development, every declared upstream is allowed.
     allowed: [...services.values()].map(({ upstream }) => upstream),
     log: silentLogger,
     metrics: makeGatewayMetrics(),

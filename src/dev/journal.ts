@@ -1,4 +1,4 @@
-/** What the in-memory API server keeps, in a file of one line per write: a killed process loses none. */
+/** Persists the in-memory API server as one line per write, so that killing the process loses no data. */
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import type { Commit, Snapshot } from "./memapi/history.ts";
@@ -10,17 +10,17 @@ interface Line {
   revision: number;
   resource: string;
   key: string;
-  /** Null: removed. */
+  /** Null records a deletion. */
   object: Stored | null;
 }
 
 export interface Journal {
-  /** What was kept; undefined for a new folder. */
+  /** The restored state; undefined for a new directory. */
   past: Snapshot | undefined;
   add(commit: Commit): void;
 }
 
-/** Lines that no longer count are swept out at the next start. */
+/** The file is compacted on startup. */
 const fileName = "state.jsonl";
 
 const readLines = (file: string): Line[] => {
@@ -31,7 +31,7 @@ const readLines = (file: string): Line[] => {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
     throw error;
   }
-  // The last line has no end where the process was killed in the middle of it: nobody was answered then.
+  // Drop a partial last line from a killed process. That write was never acknowledged.
   const whole = text.slice(0, text.lastIndexOf("\n") + 1).split("\n");
   return whole.filter((line) => line !== "").map((line) => JSON.parse(line) as Line);
 };
@@ -40,18 +40,18 @@ const claimed = (folder: string): FolderClaim => {
   try {
     return claimFolder(folder);
   } catch (error) {
-    throw new Error(`cannot use --keep ${folder}: ${messageOf(error)}: name another folder`, {
+    throw new Error(`cannot use --keep ${folder}: ${messageOf(error)}: use another directory`, {
       cause: error,
     });
   }
 };
 
-/** Throws where the folder cannot be used, or holds something else. */
+/** @throws if the directory is unusable or locked, or the journal is corrupt. */
 export const openJournal = (folder: string): Journal => {
   const file = path.join(folder, fileName);
   const { other } = claimed(folder);
   if (other !== undefined)
-    throw new Error(`--keep ${folder} is in use by process ${other}: end it, or name another folder`);
+    throw new Error(`--keep ${folder} is in use by process ${other}: stop it, or use another directory`);
   const tables = new Map<string, Map<string, Stored>>();
   let revision = 0;
   let past: Line[];
@@ -59,7 +59,7 @@ export const openJournal = (folder: string): Journal => {
     past = readLines(file);
   } catch (error) {
     const why = messageOf(error);
-    throw new Error(`cannot read ${file}: ${why}: name another folder by --keep, or remove it`, {
+    throw new Error(`cannot read ${file}: ${why}: remove the file, or pass another directory to --keep`, {
       cause: error,
     });
   }

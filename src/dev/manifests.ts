@@ -128,7 +128,7 @@ export const readManifests = (
       (apiVersion.startsWith(`${group}/`) || isServed(ownVersion, kind))
     )
       throw new Error(
-        `there is no ${kind} in ${apiVersion}: FencedResource and FencedTask are in ${ownVersion}`,
+        `unknown kind ${kind} in ${apiVersion}: FencedResource and FencedTask are in ${ownVersion}`,
       );
     else left.add(kind);
   };

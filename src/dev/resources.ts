@@ -1,4 +1,4 @@
-/** FencedResources with the Secrets that they name, and FencedTasks: declared in files, or made when first asked for. */
+/** Creates FencedResources, their Secrets and FencedTasks, from manifests or on first use. */
 import { z } from "zod";
 import type { DatabaseLogin } from "../api/database-login.ts";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
@@ -15,18 +15,18 @@ import { fieldError, type Manifest } from "./manifests.ts";
 import { messageOf } from "../core/message.ts";
 
 export interface DevResources {
-  /** What was kept names the database as it was reached then. */
+  /** Updates Secrets restored by `--keep`, which still contain the previous run's database URL. */
   refreshLogins(): Promise<void>;
   ensureNamespace(name: string): Promise<void>;
-  /** Makes a resource that was never declared, and waits until it can be granted. */
+  /** Creates an undeclared resource and waits until it is ready. */
   ensure(resource: ResourceName): Promise<void>;
-  /** Makes a task that was never declared: of the resource of its own name. */
+  /** Creates an undeclared task for the resource of the same name. */
   ensureTask(task: ResourceName): Promise<void>;
-  /** As `kubectl apply`. Throws one line where it is refused. */
+  /** Like `kubectl apply`. Throws if the manifest is rejected. */
   apply(manifest: Manifest): Promise<void>;
 }
 
-/** So long a resource that was just made may take to be ready. */
+/** How long to wait for a new resource to become ready. */
 const readyMs = 5_000;
 
 const isReady = ({ status }: FencedResource): boolean =>
@@ -36,7 +36,7 @@ const check = <T>(result: WriteResult<T>, what: string): void => {
   if (result.outcome !== "ok" && result.outcome !== "exists") throw new Error(`${what}: ${result.message}`);
 };
 
-/** Whoever asks for something else is told so by the API. */
+/** Invalid names are left for the coordinator API to reject. */
 const isName = (resource: ResourceName): boolean => resourceText.safeParse(keyOf(resource)).success;
 
 /** The first field of `given` that the schema dropped. */
@@ -51,7 +51,7 @@ const unknownField = (given: unknown, taken: unknown, at: string): string | unde
   return undefined;
 };
 
-/** The spec of a manifest, filled in as the server would do it: it says what is wrong with it, too. */
+/** Validates a manifest's spec and applies defaults, as the API server would. */
 const specOf = <T extends { spec: object }>(
   kind: Kind<KubeObject & T>,
   name: ResourceName,
@@ -64,23 +64,23 @@ const specOf = <T extends { spec: object }>(
   return spec;
 };
 
-/** What goes with a type of boundary, as the rules of the definition have it. */
+/** The spec field required by each boundary type, mirroring the CRD's CEL rules. */
 const parts = { PostgreSQL: "postgresql", Gateway: "gateway" } as const;
 
 const checkBoundary = ({ boundary }: FencedResource["spec"], profiles: CustomProfiles): void => {
   for (const [type, part] of Object.entries(parts))
     if ((boundary.type === type) !== (boundary[part] !== undefined))
-      throw new Error(`spec.boundary.${part} goes with type: ${type}, which needs it: set both or neither`);
+      throw new Error(`spec.boundary.${part} and type: ${type} require each other: set both or neither`);
   if (boundary.gateway !== undefined && profileOf(boundary.gateway, profiles) === undefined)
     throw new Error(
-      `there is no profile ${boundary.gateway.profile}: define it with --profiles, or see docs/reference/gateway-profiles.md`,
+      `unknown profile ${boundary.gateway.profile}: define it with --profiles, or see docs/reference/gateway-profiles.md`,
     );
 };
 
-/** A change of it has the controller look at a resource. */
+/** Updated to trigger reconciliation of a resource. */
 const askedAnnotation = `${group}/dev-asked`;
 
-/** A Secret of this label is ours: the URL in it is that of the present run. */
+/** Marks generated Secrets, whose URL is refreshed on each run. */
 const madeHere = { "app.kubernetes.io/managed-by": "fenceline-dev" };
 
 /** PostgreSQL truncates longer identifiers in the same way. */
@@ -94,7 +94,7 @@ const encode = (stringData: Record<string, string>): Record<string, string> =>
 export const makeDevResources = (deps: {
   client: KubeClient;
   clock: Clock;
-  /** Of resources that nobody declared. */
+  /** Lease duration of undeclared resources. */
   leaseSeconds: number;
   /** Used wherever the manifests supply no Secret; without it, the scratch boundary is. */
   database: DatabaseLogin | undefined;
@@ -123,7 +123,7 @@ export const makeDevResources = (deps: {
       );
   };
 
-  /** Its boundary is a table of its own name. */
+  /** The spec of an undeclared resource, which guards the table of the same name. */
   const undeclared = ({ name }: ResourceName) => {
     const login = { name: "fenceline-dev-database" };
     const managed = database === undefined ? {} : { manage: true, adminSecretRef: login };
@@ -158,7 +158,7 @@ export const makeDevResources = (deps: {
     await write(fencedResourceKind, { namespace, name }, spec);
   };
 
-  /** There are no Jobs here: attempts are made by `fenceline exec --task`. */
+  /** Drops `jobTemplate`: in development, `fenceline exec --task` runs the attempts. */
   const applyTask = async ({ namespace, name }: ResourceName, manifest: object): Promise<void> => {
     const { jobTemplate: _, ...spec } = specOf(fencedTaskKind, { namespace, name }, manifest);
     await write(fencedTaskKind, { namespace, name }, spec);
@@ -180,7 +180,7 @@ export const makeDevResources = (deps: {
     );
   };
 
-  /** Who asks again may just have made the table that was missing: the controller alone would come back much later. */
+  /** Bypasses the controller's backoff, because the user may have just created the missing table. */
   const lookAgain = async (resource: ResourceName): Promise<void> => {
     const annotations = { [askedAnnotation]: String(clock.wall()) };
     await client.patch(fencedResourceKind, resource, { metadata: { annotations } });

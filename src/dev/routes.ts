@@ -1,4 +1,4 @@
-/** What `fenceline dev` answers beside the coordinator's API: faults, and the scratch boundary. */
+/** Development-only routes for fault injection and the scratch boundary. */
 import { devFaults, isDevFault } from "../api/dev-faults.ts";
 import { problem } from "../api/problem.ts";
 import { parseToken } from "../core/token.ts";
@@ -8,7 +8,7 @@ import type { Faults } from "./faults.ts";
 import type { Scratch } from "./scratch.ts";
 import { messageOf } from "../core/message.ts";
 
-/** Everything under `/dev`, and who may come in there and to the API server. */
+/** Adds the `/dev` routes, and authentication for them and the in-memory API server. */
 export const addDevRoutes = (
   app: HttpsApp,
   {
@@ -25,7 +25,9 @@ export const addDevRoutes = (
 ): void => {
   app.addHook("onRequest", async (request) => {
     if (request.url.startsWith("/v1/") || request.headers.authorization === `Bearer ${token}`) return;
-    throw new ProblemError(problem("unauthenticated", "send the token of the file that fenceline dev wrote"));
+    throw new ProblemError(
+      problem("unauthenticated", "send the bearer token from the fenceline dev token file"),
+    );
   });
 
   app.post("/dev/faults/:fault", async (request) => {
@@ -61,12 +63,12 @@ export const addDevRoutes = (
       throw new ProblemError(
         problem(
           "invalid_request",
-          `${resource} was declared without a boundary, so nothing compares its tokens: declare one, or leave it out of the manifest`,
+          `${resource} was declared without a boundary, so its tokens are not checked: add a boundary, or remove the resource from the manifest`,
         ),
       );
     const outcome = scratch.write(resource, offered, value);
     if (outcome === "written") return answer(resource);
     const what = offered === undefined ? "a write without a token" : `token ${offered}`;
-    throw new ProblemError(problem(outcome, `${resource} refuses ${what}`, { resource }));
+    throw new ProblemError(problem(outcome, `${resource} rejected ${what}`, { resource }));
   });
 };

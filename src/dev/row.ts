@@ -1,9 +1,9 @@
-/** What the scratch boundary holds for a resource. */
+/** A resource's data in the scratch boundary. */
 export interface ScratchRow {
-  /** What was written last; null before the first write. */
+  /** The last value written; null before the first write. */
   value: string | null;
-  /** Under which token. */
+  /** The fencing token of that write. */
   token: bigint | null;
-  /** How many writes were refused. */
+  /** Number of rejected writes. */
   refused: number;
 }

@@ -1,6 +1,6 @@
 /**
- * A boundary without a database: one text for each resource, which takes the newest token and refuses every other, by
- * the rules and with the codes of the guard in PostgreSQL (mode `Hold`).
+ * An in-memory boundary that stores one string per resource. It accepts only the newest token, with the rules and error
+ * codes of the PostgreSQL guard in `Hold` mode.
  */
 import type { RunningDriver } from "../boundary/definition.ts";
 import { type Advance, type Boundary, unissued } from "../boundary/port.ts";
@@ -9,14 +9,14 @@ import { noToken, type Token } from "../core/token.ts";
 import { DatabaseError } from "../postgres/errors.ts";
 import type { ScratchRow } from "./row.ts";
 
-/** SQLSTATEs of its refusals, as the guard in PostgreSQL has them. */
+/** The SQLSTATEs that the PostgreSQL guard uses for these rejections. */
 export const sqlstates = {
   stale_fencing_token: "FNC01",
   missing_fencing_token: "FNC02",
   token_never_issued: "FNC04",
 } as const;
 
-/** What a write came to: the codes are those of the HTTP API, and the messages of the guard. */
+/** The result of a write. Rejection codes match the HTTP API codes and the guard's messages. */
 export type ScratchOutcome = "written" | keyof typeof sqlstates;
 
 interface Cell {
@@ -27,18 +27,17 @@ interface Cell {
   stale: bigint;
   missing: bigint;
   refused: number;
-  /** As a database that was started anew: closed until the controller has raised its mark to the Lease's token. */
+  /** Like a restarted database, the boundary is closed until the controller raises it to the Lease's token. */
   closing: string | undefined;
 }
 
 export interface Scratch {
   read(resource: string): ScratchRow;
   write(resource: string, token: Token | undefined, value: string): ScratchOutcome;
-  /** Compares a token for what is written elsewhere. Throws the refusal of the guard. */
+  /** Checks the token for a write stored elsewhere. Throws the same error as the guard. */
   enter(resource: string, token: Token): void;
-  /** Of one resource. */
   boundary(resource: string): Boundary;
-  /** Lets it stand in wherever the Secret with a database's login is missing. */
+  /** Wraps a driver to use the scratch boundary when the database Secret is missing. */
   inPlaceOf(databases: RunningDriver): RunningDriver;
 }
 
@@ -72,7 +71,7 @@ export const makeScratch = (): Scratch => {
     return token > mark || token === noToken ? "token_never_issued" : "written";
   };
 
-  /** Judges, and counts who is refused. */
+  /** Checks the token and counts rejections. */
   const admit = (resource: string, token: Token | undefined): ScratchOutcome => {
     const cell = cellOf(resource);
     const outcome = judge(cell, token);
@@ -111,7 +110,9 @@ export const makeScratch = (): Scratch => {
       },
       verify: async () => {
         const refuses = judge(cell, undefined) !== "written" && judge(cell, noToken) !== "written";
-        return refuses ? { outcome: "proven" } : { outcome: "open", message: "it takes what it must refuse" };
+        return refuses
+          ? { outcome: "proven" }
+          : { outcome: "open", message: "the boundary accepted an invalid token" };
       },
     };
   };

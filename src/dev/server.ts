@@ -1,6 +1,6 @@
 /**
- * Fenceline on a developer's machine: the shipped coordinator and controller over an API server in memory, in one
- * process, on 127.0.0.1.
+ * The development server: the production coordinator and controller with an in-memory API server, in one process on
+ * 127.0.0.1.
  */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -34,23 +34,23 @@ import { addDevRoutes } from "./routes.ts";
 import { makeScratch, type Scratch } from "./scratch.ts";
 
 export interface DevServerOptions {
-  /** Where it writes how it is reached. */
+  /** Directory for the connection files. */
   folder: string;
-  /** 0 picks a free one. */
+  /** 0 selects a free port. */
   port: number;
-  /** Of the leases of resources that are made on first use. */
+  /** Lease duration of resources created on first use. */
   leaseSeconds: number;
-  /** Keeps its state there, and goes on with what is there. */
+  /** Directory in which state persists across runs. */
   keep?: string | undefined;
   /** Guarded wherever the manifests supply no Secret. */
   database?: DevDatabase | undefined;
-  /** Applied before it serves. */
+  /** Applied before the server starts. */
   manifests?: readonly Manifest[];
   profiles?: CustomProfiles;
   clock: Clock;
   random: Random;
   process: ProcessLike & { readonly pid: number };
-  /** Hears each event as it is written. */
+  /** Called for each recorded event. */
   onEvent?: (event: DevEvent) => void;
 }
 
@@ -67,10 +67,10 @@ export interface Dev {
   faults: Faults;
   scratch: Scratch;
   client: KubeClient;
-  /** By `namespace/name`: what is behind the gateway. */
+  /** The `namespace/name` of each Gateway resource. */
   services: readonly string[];
   onStop: Serving["onStop"];
-  /** Ends it, and leaves nothing but what `keep` names. */
+  /** Stops the server and removes its files, except those in `keep`. */
   stop(): Promise<void>;
 }
 
@@ -79,7 +79,7 @@ const certificateSecret = "fenceline-tls";
 const databaseSecret = "fenceline-database";
 const verbs = ["acquire", "get", "force", "reconcile"];
 
-/** Events are forgotten after an hour, as by the API server. */
+/** Event TTL, matching the API server's default. */
 const eventMs = 3_600_000;
 const eventOf = ({ resource, before, now }: Commit): DevEvent | undefined => {
   if (resource !== "events.events.k8s.io/v1" || before !== undefined || now === undefined) return undefined;
@@ -95,7 +95,7 @@ const eventOf = ({ resource, before, now }: Commit): DevEvent | undefined => {
   };
 };
 
-/** Deletes what is older than an hour. */
+/** Deletes expired events. */
 const forgetEvents = async (api: ReturnType<typeof makeMemApi>, clock: Clock): Promise<void> => {
   const transport = api.transport({ name: "events" });
   const collection = "/apis/events.k8s.io/v1/events";
@@ -127,7 +127,7 @@ const kubeconfigOf = (server: string, ca: string, token: string): string =>
     "current-context": "fenceline-dev",
   });
 
-/** Resolves when everything works. Throws one line where it cannot begin. */
+/** Resolves when the server is ready. Throws if startup fails. */
 export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   const { folder, port, leaseSeconds, clock, random, onEvent } = options;
   const journal = options.keep === undefined ? undefined : openJournal(options.keep);
@@ -142,7 +142,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     },
   });
   if (journal?.past !== undefined) {
-    // Whoever led before is gone.
+    // The previous leader has exited, so do not wait for its Lease to expire.
     const leases = journal.past.tables.get("leases.coordination.k8s.io/v1") as
       | Map<string, unknown>
       | undefined;
@@ -165,7 +165,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
 
   await resources.refreshLogins();
 
-  // Who names a Secret wants it to be there.
+  // Apply Secrets before the resources that reference them.
   const inOrder = (options.manifests ?? []).toSorted((a, b) => b.kind.localeCompare(a.kind));
   for (const manifest of inOrder) await resources.apply(manifest);
 
@@ -206,7 +206,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     clock,
     random,
   });
-  // The marks of what is behind the gateway stand beside its ledger.
+  // Gateway high-water marks are stored in the same database as the ledger.
   const central = database === undefined || services.size === 0 ? undefined : databaseSecret;
   if (database !== undefined && central !== undefined)
     await resources.apply({
@@ -239,7 +239,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
       local: {
         extend(app) {
           injected = addFaults(app, { client, onAcquire: (resource) => resources.ensure(resource) });
-          // `exec --task` asks what its task holds before all else.
+          // Create the task on GET, which is the first request of `exec --task`.
           app.addHook("preHandler", async ({ method, routeOptions, params }) => {
             if (method === "GET" && routeOptions.url === taskPath(":namespace", ":name"))
               await resources.ensureTask(params as ResourceName);
@@ -277,7 +277,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     ...(own === undefined || found.databaseUrlFile === undefined
       ? []
       : renderLoginFiles(own.worker, found.databaseUrlFile)),
-    // The last one says that all of it is there.
+    // Written last: its presence signals that the other files exist.
     [devFile(folder), `${JSON.stringify(found, undefined, 2)}\n`],
   ];
   mkdirSync(folder, { recursive: true, mode: 0o700 });

@@ -72,7 +72,7 @@ export const startDev = async ({
   profilesFile,
 }: DevOptions = {}): Promise<TestServer> => {
   if (!Number.isInteger(leaseSeconds) || leaseSeconds < 3 || leaseSeconds > 3600)
-    throw new TypeError(`leaseSeconds is ${leaseSeconds}: give a whole number from 3 to 3600`);
+    throw new TypeError(`leaseSeconds is ${leaseSeconds}: expected an integer from 3 to 3600`);
   const manifests = files.flatMap((file) => readManifests(file).taken);
   const profiles = await readProfiles(profilesFile);
   const folder = mkdtempSync(path.join(tmpdir(), "fenceline-dev-"));
@@ -85,7 +85,7 @@ export const startDev = async ({
     profiles,
     clock,
     random: systemRandom,
-    // It ends with the test, not by signals.
+    // The test controls shutdown, so install no signal handlers.
     process: { pid: process.pid, on: () => {}, exit: () => {} },
   });
   const clients = new Set<Client>();
@@ -133,7 +133,7 @@ export const startDev = async ({
     read(resource) {
       if (!resourceText.safeParse(resource).success)
         throw new TypeError(
-          `${JSON.stringify(resource)} is no resource: write namespace/name, in lower case`,
+          `${JSON.stringify(resource)} is not a valid resource name: use lowercase namespace/name`,
         );
       return dev.scratch.read(resource);
     },

@@ -5,7 +5,7 @@ import type { Happening } from "../kube/events.ts";
 import { makeInjectionRefusalEvents } from "./events.ts";
 import { inject } from "./inject.ts";
 
-/** What is told on the resource of a pod that is refused because it uses the host's network. */
+/** Returns the subject of the event recorded when a hostNetwork pod is rejected. */
 const noteOf = (name: string, ownerReferences?: object[]): string | undefined => {
   const told: Happening[] = [];
   const known = { metadata: { uid: "resource-uid" } } as FencedResource;
@@ -18,10 +18,10 @@ const noteOf = (name: string, ownerReferences?: object[]): string | undefined =>
   if (refused.outcome !== "refused") throw new Error(refused.outcome);
   onRefused({ namespace: "shop", pod: name, owner: undefined, ...refused });
   expect(told).toMatchObject([{ regarding: { name: "orders" }, reason: "InjectionRefused" }]);
-  return told[0]?.note.replace(/ was refused: the pod uses the host's network.*/, "");
+  return told[0]?.note.replace(/ was rejected: the pod uses the host's network.*/, "");
 };
 
-test("a refused pod is named, or what makes it, for then it has no name yet", () => {
+test("names the rejected pod, or its controller if it has no name yet", () => {
   expect(noteOf("worker")).toBe("pod worker");
   const owners = [
     { kind: "Batch", name: "all" },

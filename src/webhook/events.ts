@@ -4,7 +4,7 @@ import type { EventRecorder } from "../kube/events.ts";
 import type { Ref } from "../kube/types.ts";
 import type { RouteDeps } from "./route.ts";
 
-/** Records a refusal on the resources that the pod asked for, as far as there are any: there is no pod yet. */
+/** Records a rejection event on each requested resource that exists, because the pod is never created. */
 export const makeInjectionRefusalEvents =
   (deps: {
     resources: { get(ref: Ref): FencedResource | undefined };
@@ -20,7 +20,7 @@ export const makeInjectionRefusalEvents =
       deps.events.record({
         regarding: { apiVersion, kind: "FencedResource", namespace, name, uid },
         reason: "InjectionRefused",
-        note: `${who} was refused: ${message}`,
+        note: `${who} was rejected: ${message}`,
       });
     }
   };

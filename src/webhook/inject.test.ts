@@ -3,7 +3,7 @@ import { patched } from "../../test/support/json-patch.ts";
 import { optedIn, settings, type TestContainer, type TestPod } from "../../test/support/pods.ts";
 import { inject } from "./inject.ts";
 
-/** The pod after injection; fails where it was refused. */
+/** Returns the pod after injection. Throws if it is rejected. */
 const injected = (pod: TestPod): { pod: TestPod; warnings: string[] } => {
   const result = inject(pod, settings);
   if (result.outcome !== "patch") throw new Error(JSON.stringify(result));
@@ -24,7 +24,7 @@ const plain: TestContainer = { name: "app", image: "app:1" };
 describe("a pod that opts in", () => {
   const { pod, warnings } = injected(optedIn());
 
-  test("has the agent as a native sidecar before everything else", () => {
+  test("gets the agent as its first native sidecar", () => {
     expect(agentOf(pod)).toMatchObject({
       name: "fenceline-agent",
       image: settings.image,
@@ -40,7 +40,7 @@ describe("a pod that opts in", () => {
     expect(agentOf(pod)?.command).toBeUndefined();
   });
 
-  test("tells its agent what it asked for", () => {
+  test("passes its options to the agent", () => {
     const agent = agentOf(pod);
     expect(variable(agent, "FENCELINE_SERVER")).toBe(settings.server);
     expect(variable(agent, "FENCELINE_RESOURCES")).toBe("orders");
@@ -52,7 +52,7 @@ describe("a pod that opts in", () => {
     });
   });
 
-  test("shares the files with the app, read-only, and the credential with nobody", () => {
+  test("mounts the files read-only in the application, without the agent's credential", () => {
     const [app] = pod.spec.containers;
     expect(app?.volumeMounts).toEqual([
       { name: "fenceline", mountPath: "/var/run/fenceline", readOnly: true },
@@ -78,7 +78,7 @@ describe("a pod that opts in", () => {
     });
   });
 
-  test("is stopped when its right is lost, and tells when it starts", () => {
+  test("gets a liveness probe and a postStart hook", () => {
     const [app] = pod.spec.containers;
     expect(app?.livenessProbe).toMatchObject({
       httpGet: { path: "/livez", port: 7474 },
@@ -91,11 +91,11 @@ describe("a pod that opts in", () => {
     expect(warnings).toEqual([]);
   });
 
-  test("injected again, it stays as it is", () => {
+  test("is unchanged by a second injection", () => {
     expect(inject(pod, settings)).toEqual({ outcome: "patch", patch: [], warnings: [] });
   });
 
-  test("has an agent that Pod Security restricted lets in, whatever the pod's own user is", () => {
+  test("gets an agent that meets the restricted Pod Security Standard even if the pod runs as root", () => {
     const root = injected(optedIn({}, { securityContext: { runAsUser: 0 } })).pod;
     expect(agentOf(root)?.securityContext).toEqual({
       allowPrivilegeEscalation: false,
@@ -109,7 +109,7 @@ describe("a pod that opts in", () => {
     });
   });
 
-  test("on OpenShift, has an agent that names no user and keeps the one it is given", () => {
+  test("leaves the agent's user ID to OpenShift", () => {
     const openshift = { ...settings, openshift: true };
     const first = inject(optedIn(), openshift);
     if (first.outcome !== "patch") throw new Error(JSON.stringify(first));
@@ -125,20 +125,23 @@ describe("a pod that opts in", () => {
 
 test.each<[string, unknown]>([
   ["without the label", { ...optedIn(), metadata: {} }],
-  ["with another value", { ...optedIn(), metadata: { labels: { "fenceline.dev/inject": "false" } } }],
-  ["that is none", 42],
-  ["that is nothing", null],
-])("a pod %s is left alone", (_, pod) => {
+  [
+    "with the label set to false",
+    { ...optedIn(), metadata: { labels: { "fenceline.dev/inject": "false" } } },
+  ],
+  ["that is not an object", 42],
+  ["that is null", null],
+])("does not modify a pod %s", (_, pod) => {
   expect(inject(pod, settings)).toEqual({ outcome: "nothing" });
 });
 
 describe("annotations", () => {
-  test("resources: sorted, each once", () => {
+  test("sorts and deduplicates resources", () => {
     const { pod } = injected(optedIn({ resources: "b, a,b" }));
     expect(variable(agentOf(pod), "FENCELINE_RESOURCES")).toBe("a,b");
   });
 
-  test("on-loss: Report leaves the app's probes alone", () => {
+  test("on-loss: Report adds no liveness probe", () => {
     const [app] = injected(optedIn({ "on-loss": "Report" })).pod.spec.containers;
     expect(app?.livenessProbe).toBeUndefined();
     expect(app?.lifecycle?.postStart).toBeDefined();
@@ -169,7 +172,7 @@ describe("annotations", () => {
     expect(pod.spec.containers[1]).toEqual(spec.containers[1]);
   });
 
-  test("agent-cpu and agent-memory", () => {
+  test("agent-cpu and agent-memory set the agent's resources", () => {
     const { pod } = injected(optedIn({ "agent-cpu": "0.1", "agent-memory": "128Mi" }));
     expect(agentOf(pod)?.resources).toEqual({
       requests: { cpu: "100m", memory: "128Mi" },
@@ -195,18 +198,18 @@ describe("annotations", () => {
     [{ "wait-timeout": "0" }, "give whole seconds from 1 to 604800"],
     [{ "wait-timeout": "1m" }, "give whole seconds from 1 to 604800"],
     [{ "wait-timeout": "604801" }, "give whole seconds from 1 to 604800"],
-    [{ "wait-timeout": "9", wait: "Start" }, "goes with fenceline.dev/wait: Block, and this pod has Start"],
+    [{ "wait-timeout": "9", wait: "Start" }, "requires fenceline.dev/wait: Block, but this pod has Start"],
     [{ containers: " , " }, "fenceline.dev/containers names no container"],
     [{ containers: "apps" }, "names apps, and the pod has no such container"],
     [{ "yield-after": "0" }, "yield-after is 0: give whole seconds from 1 to 604800, or Never"],
     [{ "agent-cpu": "2" }, "fenceline.dev/agent-cpu is 2: give 10m to 1000m"],
     [{ "agent-memory": "1Gi" }, "fenceline.dev/agent-memory is 1Gi: give 48Mi to 512Mi"],
-    [{ "on-los": "Report" }, "there is no annotation fenceline.dev/on-los"],
-  ])("%o is refused", (notes, message) => {
+    [{ "on-los": "Report" }, "unknown annotation fenceline.dev/on-los"],
+  ])("rejects %o", (notes, message) => {
     expect(refusal(optedIn(notes))).toContain(message);
   });
 
-  test("a pod that names no resource is told to", () => {
+  test("rejects a pod without the resources annotation", () => {
     const pod = optedIn();
     expect(refusal({ ...pod, metadata: { ...pod.metadata, annotations: {} } })).toContain(
       "the annotation fenceline.dev/resources is missing: name the FencedResources",
@@ -221,7 +224,7 @@ describe("an attempt at a FencedTask", () => {
   };
   const task = { "fenceline.dev/task": "import" };
 
-  test("hands its agent the task, and the name of its Job where it has one; what may keep the app away is a gate", () => {
+  test("passes the task and Job names to the agent and adds the gate container", () => {
     const { pod } = injected(attempt({ ...task, "batch.kubernetes.io/job-name": "import-3" }));
     expect(variable(agentOf(pod), "FENCELINE_TASK")).toBe("import");
     expect(variable(agentOf(pod), "FENCELINE_TASK_ATTEMPT")).toBe("import-3");
@@ -235,9 +238,13 @@ describe("an attempt at a FencedTask", () => {
   test.each<[Record<string, string>, Record<string, string>, string]>([
     [{ "fenceline.dev/task": "Import" }, {}, 'the label fenceline.dev/task is "Import": give the name'],
     [{ "fenceline.dev/task": "a".repeat(53) }, {}, "give the name of a FencedTask"],
-    [task, { resources: "a,b" }, "holds the one resource of the task, and fenceline.dev/resources names 2"],
-    [task, { wait: "Start" }, "is begun before its app starts: remove fenceline.dev/wait: Start"],
-  ])("%j with %j is refused", (labels, notes, message) => {
+    [task, { resources: "a,b" }, "holds only the task's resource, but fenceline.dev/resources names 2"],
+    [
+      task,
+      { wait: "Start" },
+      "must be registered before the application starts: remove fenceline.dev/wait: Start",
+    ],
+  ])("rejects %j with %j", (labels, notes, message) => {
     expect(refusal(attempt(labels, notes))).toContain(message);
   });
 });
@@ -254,7 +261,7 @@ describe("wait: Skip", () => {
   const script = expect.stringContaining('exec "$@"');
   const guarded = ["/bin/sh", "-c", script, "fenceline", "run", "$(JOB)"];
 
-  test("puts its guard before the command of each container that is no sidecar, and leaves the rest as it was", () => {
+  test("wraps the command of every container except sidecars", () => {
     const { pod, warnings } = injected(
       skip({
         initContainers: [named("first"), { name: "mesh", restartPolicy: "Always" }],
@@ -276,7 +283,7 @@ describe("wait: Skip", () => {
     expect(inject(pod, settings)).toEqual({ outcome: "patch", patch: [], warnings: [] });
   });
 
-  test("guards a container that gets no token, too", () => {
+  test("also wraps a container that receives no token", () => {
     const containers = [app, named("other")];
     const { pod } = injected(optedIn({ wait: "Skip", containers: "app" }, { containers }));
     expect(pod.spec.containers[1]).toMatchObject({ command: guarded, volumeMounts: [{ name: "fenceline" }] });
@@ -289,12 +296,12 @@ describe("wait: Skip", () => {
     [{ containers: [app], initContainers: [{ name: "first" }] }, "container first has no command"],
     [{ containers: [{ ...app, env: [{ name: "db.url" }] }] }, "has the variable db.url, which would be lost"],
     [{ containers: [app], restartPolicy: "Always" }, "set restartPolicy to Never"],
-  ])("%j is refused", (spec, message) => {
+  ])("rejects %j", (spec, message) => {
     expect(refusal(skip(spec))).toContain(message);
   });
 });
 
-describe("what cannot work is refused", () => {
+describe("conflicts", () => {
   const volume = { name: "mine", emptyDir: {} };
   const mounts = (mountPath: string, name = "mine") => ({
     volumes: [volume],
@@ -316,37 +323,49 @@ describe("what cannot work is refused", () => {
       { initContainers: [{ name: "first", ports: [{ containerPort: 7474 }] }] },
       "container first uses port 7474",
     ],
-    ["the agent's folder", mounts("/var/run/fenceline"), "mounts a volume at /var/run/fenceline"],
-    ["by its other path", mounts("/run/fenceline/orders/"), "mounts a volume at /var/run/fenceline"],
-    ["by a detour", mounts("/var/lib/..//run/./fenceline"), "mounts a volume at /var/run/fenceline"],
+    [
+      "a mount at the agent's directory",
+      mounts("/var/run/fenceline"),
+      "mounts a volume at /var/run/fenceline",
+    ],
+    [
+      "a mount under /run/fenceline",
+      mounts("/run/fenceline/orders/"),
+      "mounts a volume at /var/run/fenceline",
+    ],
+    [
+      "a non-normalized path to the agent's directory",
+      mounts("/var/lib/..//run/./fenceline"),
+      "mounts a volume at /var/run/fenceline",
+    ],
     [
       "the agent's credential",
       mounts("/steal", "fenceline-credential"),
       "which is the agent's: remove the mount",
     ],
     [
-      "the files, writable",
+      "a writable mount of the agent's files",
       mounts("/var/run/fenceline", "fenceline"),
       "which is the agent's: remove the mount",
     ],
-    ["no container", { containers: [] }, "the pod cannot be read: spec.containers"],
-  ])("%s", (_, spec, message) => {
+    ["a pod without containers", { containers: [] }, "the pod cannot be read: spec.containers"],
+  ])("rejects %s", (_, spec, message) => {
     expect(refusal(optedIn({}, spec))).toContain(message);
   });
 
-  test("a folder beside the agent's is the pod's own", () => {
+  test("allows a mount that only shares a prefix with the agent's directory", () => {
     expect(inject(optedIn({}, mounts("/var/run/fenceline-data")), settings).outcome).toBe("patch");
   });
 
-  test("the resources that were asked for are told with it", () => {
+  test("includes the requested resources in a rejection", () => {
     expect(inject(optedIn({ resources: "a, b" }, { hostNetwork: true }), settings)).toMatchObject({
       resources: ["a", "b"],
     });
   });
 });
 
-describe("what stays the app's own", () => {
-  test("an exec livenessProbe, with a warning", () => {
+describe("existing container settings", () => {
+  test("keeps an exec livenessProbe and warns", () => {
     const livenessProbe = { exec: { command: ["true"] } };
     const { pod, warnings } = injected(optedIn({}, { containers: [{ ...plain, livenessProbe }] }));
     expect(pod.spec.containers[0]?.livenessProbe).toEqual(livenessProbe);
@@ -355,7 +374,7 @@ describe("what stays the app's own", () => {
     ]);
   });
 
-  test("postStart and preStop hooks", () => {
+  test("keeps postStart and preStop hooks", () => {
     const postStart = { exec: { command: ["true"] } };
     const preStop = { sleep: { seconds: 1 } };
     const own = injected(optedIn({}, { containers: [{ ...plain, lifecycle: { postStart, preStop } }] }));
@@ -366,7 +385,7 @@ describe("what stays the app's own", () => {
     expect(added.warnings).toEqual([]);
   });
 
-  test("variables of ours that the app had are set right", () => {
+  test("overrides only reserved environment variables", () => {
     const env = [
       { name: "FENCELINE_DIR", value: "/elsewhere" },
       { name: "MINE", value: "1" },

@@ -26,7 +26,7 @@ import { audience } from "../api/names.ts";
 import { startGateVolume } from "../core/pod-roles.ts";
 import { type AgentResources, defaultCpuLimit } from "./agent-resources.ts";
 
-/** What the installation decides. */
+/** Installation-wide injection settings. */
 export interface InjectionSettings {
   image: string;
   imagePullPolicy: "Always" | "IfNotPresent" | "Never";
@@ -35,21 +35,21 @@ export interface InjectionSettings {
   /** `https://host:port` of the gateway's Service, if one is installed. */
   gateway?: string | undefined;
   logLevel: "debug" | "info" | "warn" | "error";
-  /** Of the agent, where the pod says nothing: thousandths of a core, and MiB. */
+  /** Default agent resources, in millicores and MiB. */
   cpu: number;
   memory: number;
-  /** The platform gives every container its user, and takes none that a pod names. */
+  /** Omits the user and group IDs, because OpenShift assigns its own and rejects others. */
   openshift?: boolean;
 }
 
-/** What the pod's annotations decide. */
+/** Per-pod options from annotations and labels. */
 export interface PodOptions {
   resources: readonly string[];
   wait: Wait;
   /** Seconds. */
   waitTimeout: number | undefined;
   onLoss: LossAction;
-  /** The FencedTask that the pod is an attempt at, and the attempt's name where its Job has one. */
+  /** The pod's FencedTask. `attempt` is the name of the pod's Job, if any. */
   task: { name: string; attempt: string | undefined } | undefined;
   /** The containers that receive the token. Undefined: all application containers. */
   containers: ReadonlySet<string> | undefined;
@@ -57,7 +57,7 @@ export interface PodOptions {
   memory: number | undefined;
 }
 
-/** Names in the pod that are ours. */
+/** Reserved volume names. */
 export const volumeNames = {
   app: "fenceline",
   state: "fenceline-state",
@@ -66,8 +66,8 @@ export const volumeNames = {
 } as const;
 
 /**
- * The folder where the API server mounts the service account's token into every container that mounts nothing there.
- * Ours lies in it, so that the agent has no credential but its own.
+ * Mounting the agent's credential at the default service account path suppresses the automatic token mount, so the
+ * agent has no Kubernetes API credential.
  */
 const credentialDir = "/var/run/secrets/kubernetes.io/serviceaccount";
 
@@ -75,7 +75,7 @@ const cpuText = (milli: number): string => (milli % 1000 === 0 ? String(milli / 
 
 const inMemory = { emptyDir: { medium: "Memory", sizeLimit: "1Mi" } };
 
-/** The token is valid for an hour and renewed by the kubelet; what the authorities are may change under a running pod. */
+/** The kubelet refreshes both the one-hour bearer token and the CA bundle while the pod runs. */
 export const volumes: readonly { name: string }[] = [
   { name: volumeNames.app, ...inMemory },
   { name: volumeNames.state, ...inMemory },
@@ -92,7 +92,7 @@ export const volumes: readonly { name: string }[] = [
   { name: volumeNames.startGate, ...inMemory },
 ];
 
-/** The largest number that Kubernetes takes for seconds and counts: 68 years. */
+/** The int32 maximum that Kubernetes accepts for counts and seconds (68 years). */
 const noLimit = 2_147_483_647;
 
 export const agentProbe = (path: string) => ({ httpGet: { path, port: probePort, scheme: "HTTP" } });
@@ -130,9 +130,8 @@ export const appVariables: readonly { name: string; value: string }[] = [
 ];
 
 /**
- * Goes before the command of each container with `wait: Skip`, and becomes it by `exec`: process, arguments, signals and exit
- * code are the command's own. Where the agent has left word that the turn is skipped, it prints that and ends with success.
- * Nothing in it looks like a variable to the kubelet.
+ * The command wrapper for `wait: Skip`. If the agent wrote the skip marker, it prints it and exits 0. Otherwise it uses
+ * `exec`, preserving the PID, arguments, signals and exit code. It contains nothing that the kubelet would expand.
  */
 export const skipGuard = (note = `${appDir}/${skippedFile}`): readonly string[] => [
   "/bin/sh",
@@ -141,7 +140,7 @@ export const skipGuard = (note = `${appDir}/${skippedFile}`): readonly string[] 
   "fenceline",
 ];
 
-/** What Pod Security `restricted` asks for. */
+/** Meets the `restricted` Pod Security Standard. */
 const restricted = {
   allowPrivilegeEscalation: false,
   capabilities: { drop: ["ALL"] },
@@ -151,7 +150,7 @@ const restricted = {
   seccompProfile: { type: "RuntimeDefault" },
 };
 
-/** A user of our own, whatever the pod's is. */
+/** The agent's user, independent of the pod's security context. */
 const user = { runAsGroup: 65_532, runAsUser: 65_532 };
 
 const field = (name: string, fieldPath: string) => ({
@@ -215,7 +214,7 @@ export const initContainers = (
     ],
     ports: [{ name: "fenceline", containerPort: probePort, protocol: "TCP" }],
     restartPolicy: "Always",
-    // One question, answered when the app may start. An agent that starts again is asked again.
+    // A single request that blocks until the application may start. It is repeated if the agent restarts.
     startupProbe: {
       ...agentProbe(probePaths.startup),
       timeoutSeconds: noLimit,
@@ -235,7 +234,7 @@ export const initContainers = (
     options.wait === "Skip" ||
     options.waitTimeout !== undefined ||
     options.task !== undefined;
-  // A sidecar cannot fail its pod; this one can.
+  // A sidecar cannot fail its pod, but an ordinary init container can.
   const gate = { ...common, name: gateContainer, args: [...gateArgs], volumeMounts: [credentialMount] };
   return mayFail ? [agent, gate] : [agent];
 };

@@ -1,4 +1,4 @@
-/** Reads what a pod asks for by its annotations and labels. */
+/** Parses a pod's Fenceline annotations and labels. */
 import {
   AgentConfigError,
   type LossAction,
@@ -26,21 +26,21 @@ import { shown } from "../api/text.ts";
 import { splitNames } from "../core/pod-roles.ts";
 import type { PodOptions } from "./patch-parts.ts";
 
-/** Thrown with one line that says what is wrong with the pod, and what to do. */
+/** Rejects a pod, with a one-line message that gives the cause and the fix. */
 export class InjectionRefused extends Error {}
 
 const known: readonly string[] = Object.values(podAnnotations);
 
-/** Annotations of our group. */
+/** Selects and validates the `fenceline.dev/` annotations. */
 const oursOf = (annotations: Readonly<Record<string, unknown>>): Record<string, string> => {
   const notes: Record<string, string> = {};
   for (const [key, value] of Object.entries(annotations)) {
     if (!key.startsWith(`${group}/`)) continue;
     if (!known.includes(key))
       throw new InjectionRefused(
-        `there is no annotation ${shown(key)}: give ${known.join(", ")}, or remove it`,
+        `unknown annotation ${shown(key)}: use one of ${known.join(", ")}, or remove it`,
       );
-    if (typeof value !== "string") throw new InjectionRefused(`${key} is no text: put it in quotes`);
+    if (typeof value !== "string") throw new InjectionRefused(`${key} must be a string: quote the value`);
     notes[key] = value;
   }
   return notes;
@@ -60,16 +60,16 @@ const readTask = (
     );
   if (resources.length > 1)
     throw new InjectionRefused(
-      `an attempt at a FencedTask holds the one resource of the task, and ${podAnnotations.resources} names ${resources.length}: leave that one, or remove the label ${taskLabel}`,
+      `a FencedTask pod holds only the task's resource, but ${podAnnotations.resources} names ${resources.length}: list only that resource, or remove the label ${taskLabel}`,
     );
   if (wait === "Start")
     throw new InjectionRefused(
-      `an attempt at a FencedTask is begun before its app starts: remove ${podAnnotations.wait}: Start, or the label ${taskLabel}`,
+      `an attempt at a FencedTask must be registered before the application starts: remove ${podAnnotations.wait}: Start, or the label ${taskLabel}`,
     );
   return { name, attempt: typeof job === "string" ? job : undefined };
 };
 
-/** What labels and annotations say; throws {@link InjectionRefused} for what cannot be meant. */
+/** @throws {InjectionRefused} if a label or annotation is invalid. */
 export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"]): PodOptions => {
   const notes = oursOf(annotations ?? {});
   const oneOf = <T extends string>(key: string, words: readonly T[], otherwise: T): T => {
@@ -102,7 +102,7 @@ export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"])
       );
     if (wait !== "Block")
       throw new InjectionRefused(
-        `${podAnnotations.waitTimeout} goes with ${podAnnotations.wait}: Block, and this pod has ${wait}: remove one of them`,
+        `${podAnnotations.waitTimeout} requires ${podAnnotations.wait}: Block, but this pod has ${wait}: remove one of them`,
       );
   }
   // Only validated here: the controller reads it from the pod.

@@ -1,4 +1,4 @@
-/** The webhook's HTTP route: an AdmissionReview in, its answer out, without a call to the API server. */
+/** The webhook's HTTP route. It handles an AdmissionReview without calling the API server. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { bodyMaxBytes } from "../api/http.ts";
 import type { AdmissionRequest, LimitRangeItem } from "../api/injection.ts";
@@ -13,13 +13,13 @@ export interface RouteDeps {
   settings: InjectionSettings;
   /** The cached LimitRanges of a namespace. */
   limitsIn?: (namespace: string) => readonly LimitRangeItem[];
-  /** Observes the seconds of every answer. */
+  /** Records the duration of each review. */
   duration: { observe(seconds: number): void };
-  /** Called for each refused pod, except in a dry run. Returns at once. */
+  /** Called for each rejected pod, except in a dry run. Must not block. */
   onRefused: (refused: {
     namespace: string;
     pod: string;
-    /** What makes the pod, as `Job nightly-2931`. */
+    /** The pod's controller, such as `Job nightly-2931`. */
     owner: string | undefined;
     message: string;
     resources: readonly string[];
@@ -52,18 +52,18 @@ const answerOf = (uid: string, injection: Injection) => {
 };
 
 /**
- * Large reviews that are read at a time from one address: anybody may begin one and never end it. Those of ordinary pods
- * are no larger than any other request, and wait for nobody.
+ * Maximum concurrent large reviews per client address, because any client can start an upload and never finish it.
+ * Reviews within the normal body limit are never queued.
  */
 const largeEach = 32;
 
 const isNewPod = ({ kind, operation }: AdmissionRequest): boolean =>
   operation === "CREATE" && kind.group === "" && kind.version === "v1" && kind.kind === "Pod";
 
-/** Adds the route of the webhook to the server of the API. */
+/** Adds the webhook route to the coordinator's HTTPS server. */
 export const addInjection = (app: HttpsApp, { settings, limitsIn, duration, onRefused }: RouteDeps): void => {
   const limited = makeLimitEach(largeEach);
-  /** Resolves when it is this request's turn, which lasts until its end. */
+  /** Waits for a concurrency slot, which is held until the response closes. */
   const begin = async ({ ip, headers }: FastifyRequest, { raw }: FastifyReply): Promise<void> => {
     if (Number(headers["content-length"]) <= bodyMaxBytes) return;
     const ended = new Promise<void>((end) => raw.once("close", () => end()));

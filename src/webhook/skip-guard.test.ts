@@ -1,4 +1,4 @@
-/** The line that goes before a command with `wait: Skip`, run by the shells that images have. */
+/** Runs the `wait: Skip` wrapper in the shells that are common in container images. */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ const note = join(folder, "pod_skipped");
 const [, ...rest] = skipGuard(note);
 const shells = ["/usr/bin/dash", "/usr/bin/bash", "/usr/bin/busybox"].filter((path) => existsSync(path));
 
-/** As an image has it: the shell is called `/bin/sh`, whichever it is. */
+/** Invokes the shell as `/bin/sh`, as in a container. */
 const run = (shell: string, command: readonly string[], env = {}) =>
   spawnSync(shell, [...rest, ...command], {
     argv0: "/bin/sh",
@@ -42,12 +42,12 @@ const odd = [
   "exit 1;",
 ];
 
-test("there is a shell to try", () => {
+test("at least one shell is installed", () => {
   expect(shells).not.toEqual([]);
 });
 
 describe.each(shells)("%s", (shell) => {
-  test("the command gets its own arguments, variables and input, as they are", () => {
+  test("preserves arguments, environment and stdin", () => {
     const { stdout, stderr } = run(shell, [process.execPath, "-e", tell, "--", ...odd], {
       ODD: odd.join("|"),
     });
@@ -55,7 +55,7 @@ describe.each(shells)("%s", (shell) => {
     expect(JSON.parse(stdout)).toEqual([odd, odd.join("|"), "from outside"]);
   });
 
-  test("its exit code is the command's, and a signal ends the command itself", () => {
+  test("preserves the command's exit code and terminating signal", () => {
     for (const code of [0, 1, 137]) expect(run(shell, ["sh", "-c", `exit ${code}`]).status).toBe(code);
     expect(run(shell, [process.execPath, "-e", "process.kill(process.pid, 'SIGTERM')"]).signal).toBe(
       "SIGTERM",
@@ -63,15 +63,15 @@ describe.each(shells)("%s", (shell) => {
     expect(run(shell, [join(folder, "nothing")]).status).toBe(127);
   });
 
-  test("where the turn is skipped the command never starts: it prints why, and ends with success", () => {
-    const why = String.raw`fenceline: this turn is skipped: "a" \n %s has it`;
+  test("prints the reason and exits 0 without running a skipped command", () => {
+    const why = String.raw`fenceline: this run is skipped: "a" \n %s has it`;
     writeFileSync(note, `${why}\n`);
     expect(run(shell, ["sh", "-c", "echo started; exit 1"])).toMatchObject({ status: 0, stdout: `${why}\n` });
     rmSync(note);
   });
 });
 
-test("the kubelet finds no variable to fill in, and a resource of any name is another file", () => {
+test("avoids kubelet variable expansion and uses a marker name that no resource can have", () => {
   expect(skipGuard().join(" ")).not.toMatch(/\$[($]/);
   expect(skipGuard().join(" ")).toContain("/var/run/fenceline/pod_skipped");
 });

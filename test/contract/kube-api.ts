@@ -1,6 +1,6 @@
 /**
- * What the protocol leans on in an API server, asked of the real one and of its model alike: status, reason and effect of
- * each request. Requests are sent as they are, below the client, which would refuse half of them before the server can.
+ * The API server behavior that the protocol depends on, checked against both the real and the in-memory server.
+ * Requests bypass the client, which would reject many of them before sending.
  */
 import { describe, expect, it } from "vitest";
 import type { Transport } from "../../src/kube/types.ts";
@@ -19,7 +19,7 @@ import {
 type State = "unchanged" | "changed" | "deleted" | "re-created";
 const states: State[] = ["unchanged", "changed", "deleted", "re-created"];
 
-/** kubernetes: what becomes of a write that was computed from a version that may have passed. */
+/** Expected results of a write based on an earlier read, for each entry in `states`. */
 const rows: { write: string; method: Method; names: ("uid" | "resourceVersion")[]; want: string[] }[] = [
   {
     write: "PUT, uid + resourceVersion",
@@ -90,7 +90,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
     return { ...api, namespace, path, body, make };
   };
 
-  describe(`API server (${name}): writes after the object moved`, () => {
+  describe(`API server (${name}): writes after a concurrent change`, () => {
     for (const { write, method, names, want } of rows)
       for (const [index, state] of states.entries())
         it(`${write}, Lease ${state}: ${want[index]}`, async () => {
@@ -115,7 +115,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect([same.status, same.body.metadata?.resourceVersion]).toEqual([200, read.resourceVersion]);
     });
 
-    it("a custom resource is not made by a PUT", async () => {
+    it("PUT does not create a custom resource", async () => {
       const { admin, namespace } = await start();
       const bare = await send(admin, "PUT", fenced(namespace, "orders"), fencedBody(namespace, "orders"));
       expect([bare.status, bare.reason]).toEqual([404, "NotFound"]);
@@ -129,7 +129,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect([named.status, named.reason]).toEqual([404, "NotFound"]);
     });
 
-    it("a name or namespace that is not the address's is a bad request", async () => {
+    it("rejects a name or namespace that differs from the URL", async () => {
       const { admin, path, namespace } = await start();
       const other = await send(admin, "PUT", path, leaseBody(namespace, "other"));
       expect([other.status, other.reason]).toEqual([400, "BadRequest"]);
@@ -137,14 +137,14 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect([elsewhere.status, elsewhere.reason]).toEqual([400, "BadRequest"]);
     });
 
-    it("a dry run answers as if it had made it, and makes nothing", async () => {
+    it("a dry run returns 201 without creating the object", async () => {
       const { admin, namespace, path, body } = await start();
       const made = await send(admin, "POST", `${leases(namespace)}?dryRun=All`, body({}));
       expect([made.status, made.body.metadata?.name]).toEqual([201, "orders"]);
       expect((await send(admin, "GET", path)).status).toBe(404);
     });
 
-    it("creating what is there is AlreadyExists; in a namespace that is not there, NotFound", async () => {
+    it("create returns AlreadyExists for a duplicate and NotFound for a missing namespace", async () => {
       const { admin, namespace, body, make } = await start();
       await make();
       const again = await send(admin, "POST", leases(namespace), body({}));
@@ -154,7 +154,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
     });
   });
 
-  describe(`API server (${name}): what a Lease may say`, () => {
+  describe(`API server (${name}): Lease validation`, () => {
     const micro = "2026-01-02T03:04:05.123456Z";
     const cases: [string, Record<string, unknown>, string][] = [
       ["six digits", { renewTime: micro }, "200"],
@@ -172,7 +172,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       ["duration 2^31", { leaseDurationSeconds: 2_147_483_648 }, "400 BadRequest"],
       ["duration 2^31−1", { leaseDurationSeconds: 2_147_483_647 }, "200"],
       ["transitions −1", { leaseTransitions: -1 }, "422 Invalid"],
-      ["transitions that fall", { leaseTransitions: 0 }, "200"],
+      ["transitions 0", { leaseTransitions: 0 }, "200"],
       ["an empty holder", { holderIdentity: "" }, "200"],
     ];
     for (const [what, spec, want] of cases)
@@ -182,7 +182,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
         expect([written.status, written.reason].filter(Boolean).join(" ")).toBe(want);
       });
 
-    it("stores times as UTC, and an empty holder as such", async () => {
+    it("stores times as UTC and preserves an empty holder", async () => {
       const { admin, path, body, make } = await start();
       const renewTime = "2026-01-02T05:04:05.123456+02:00";
       const written = await send(
@@ -205,7 +205,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect((await send(admin, "PUT", path, odd)).reason).toBe("BadRequest");
     });
 
-    it("has no status of its own", async () => {
+    it("has no status subresource", async () => {
       const { admin, path, body, make } = await start();
       const written = await send(admin, "PUT", `${path}/status`, body({}, metaOf(await make())));
       expect(written.status).toBe(404);
@@ -213,7 +213,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
   });
 
   describe(`API server (${name}): deletion`, { timeout: 60_000 }, () => {
-    it("looks at its preconditions", async () => {
+    it("checks preconditions", async () => {
       const { admin, path, make } = await start();
       const { uid, resourceVersion } = metaOf(await make());
       const wrong = { uid: "6e1f4bd0-0000-4000-8000-000000000000" };
@@ -225,7 +225,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect(await remove({})).toMatchObject({ status: 404, reason: "NotFound" });
     });
 
-    it("with a finalizer waits, still takes a holder, lets no new one be made, and ends with the finalizer", async () => {
+    it("waits for finalizers, allowing updates but not re-creation", async () => {
       const { admin, namespace, path, body, make } = await start();
       const read = metaOf(await make());
       const kept = { finalizers: ["test.fenceline.dev/kept"] };
@@ -243,7 +243,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect((await send(admin, "GET", path)).status).toBe(404);
     });
 
-    it("of a namespace takes its content, and nothing new comes in meanwhile", async () => {
+    it("empties a terminating namespace and rejects new objects in it", async () => {
       const { admin, namespace, path, body, make } = await start();
       await make();
       expect((await send(admin, "DELETE", `/api/v1/namespaces/${namespace}`)).status).toBe(200);
@@ -270,7 +270,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
   describe(`API server (${name}): status of a custom resource`, () => {
     const holder = { waiters: 3 };
 
-    it("is dropped by create and by PUT of the object, and alone changed by PUT of the status", async () => {
+    it("can be changed only through the status subresource", async () => {
       const { admin, us, namespace } = await start();
       const path = fenced(namespace, "orders");
       const made = await send(
@@ -328,7 +328,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect(stale).toMatchObject({ status: 409, reason: "Conflict" });
     });
 
-    it("fills in defaults and refuses what the schema does not allow", async () => {
+    it("applies defaults and rejects schema violations", async () => {
       const { admin, us, namespace } = await start();
       const made = await send(admin, "POST", fenced(namespace), fencedBody(namespace, "orders"));
       expect(made.body.spec).toMatchObject({
@@ -352,7 +352,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
   });
 
   describe(`API server (${name}): reviews`, () => {
-    it("knows no made-up bearer and no stranger's rights", async () => {
+    it("denies an invalid bearer token and an unknown user", async () => {
       const { admin } = await harness();
       const token = await send(admin, "POST", "/apis/authentication.k8s.io/v1/tokenreviews", {
         apiVersion: "authentication.k8s.io/v1",

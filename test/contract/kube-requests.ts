@@ -1,10 +1,10 @@
-/** Requests as they are, and answers as they come: what the contract of an API server is asked with. */
+/** Raw request helpers for the API server contract. */
 import type { Transport } from "../../src/kube/types.ts";
 
 export interface ApiHarness {
-  /** May do everything. */
+  /** Has all permissions. */
   admin: Transport;
-  /** Writes status, as only Fenceline's own account may. */
+  /** Fenceline's service account, the only one permitted to write status. */
   us: Transport;
   /** A fresh namespace. */
   namespace: () => Promise<string>;
@@ -16,7 +16,7 @@ export interface Answer {
   body: Loose;
 }
 
-/** JSON as it comes; what a test looks at, it compares. */
+/** Unvalidated response JSON. Tests assert the fields they use. */
 export interface Loose {
   [field: string]: unknown;
   metadata?: {

@@ -1,4 +1,4 @@
-/** Lists and watches, asked of the real API server and of its model alike. */
+/** The list and watch contract for both the real and the in-memory API server. */
 import { describe, expect, it } from "vitest";
 import type { Transport } from "../../src/kube/types.ts";
 import { type ApiHarness, leaseBody, leases, type Loose, send } from "./kube-requests.ts";
@@ -55,7 +55,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
   };
 
   describe(`API server (${name}): watches`, { concurrent: true, timeout: 20_000 }, () => {
-    it("tell what came after a version, in order, each once, and nothing of a write that changed nothing", async () => {
+    it("deliver each change once and in order, omitting no-op writes", async () => {
       const { admin, here, create, change, remove, list } = await start();
       await create("before");
       const from = (await list()).body.metadata?.resourceVersion;
@@ -79,7 +79,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       expect(new Set(versions).size).toBe(4);
     });
 
-    it("replay the past from where they begin", async () => {
+    it("replay changes since the given resourceVersion", async () => {
       const { admin, here, create, change, list } = await start();
       const from = (await list()).body.metadata?.resourceVersion;
       await create("a");
@@ -88,7 +88,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       expect(told(events)).toEqual(["ADDED a first", "MODIFIED a second"]);
     });
 
-    it("without a version begin with all there is", async () => {
+    it("start with existing objects when no resourceVersion is given", async () => {
       const { admin, here, create } = await start();
       await create("a");
       await create("b");
@@ -96,7 +96,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       expect(told(events).toSorted()).toEqual(["ADDED a first", "ADDED b first"]);
     });
 
-    it("with a selector tell of what comes into view and leaves it", async () => {
+    it("report objects that start or stop matching the selector", async () => {
       const { admin, here, create, change, list } = await start();
       const from = (await list()).body.metadata?.resourceVersion;
       await create("a");
@@ -111,12 +111,12 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       expect(told(events)).toEqual(["ADDED b first", "ADDED a first", "DELETED b first"]);
     });
 
-    it("send a bookmark before their end, where one was asked for", async () => {
+    it("send a requested bookmark before timing out", async () => {
       const { admin, here, create, list } = await start();
       await create("a");
       const from = (await list()).body.metadata?.resourceVersion ?? "";
       const query = `resourceVersion=${from}&timeoutSeconds=4&allowWatchBookmarks=true`;
-      // It is sent within the last two seconds: a server that was not scheduled just then lets it be.
+      // Retry, because a server starved of CPU during the final two seconds omits the bookmark.
       let asked: Awaited<ReturnType<typeof watchAll>> = [];
       const types = async () => {
         asked = await watchAll(admin, here, query);
@@ -129,7 +129,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       expect(told(await watchAll(admin, here, `resourceVersion=${from}&timeoutSeconds=3`))).toEqual([]);
     });
 
-    it("from a version to come say nothing", async () => {
+    it("deliver no events from a future resourceVersion", async () => {
       const { admin, here, create, list } = await start();
       const now = Number((await list()).body.metadata?.resourceVersion);
       const watching = watchAll(
@@ -143,7 +143,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
   });
 
   describe(`API server (${name}): lists`, { concurrent: true, timeout: 20_000 }, () => {
-    it("come in pages of one moment", async () => {
+    it("paginate a consistent snapshot", async () => {
       const { create, remove, list } = await start();
       for (const lease of ["c", "a", "b"]) await create(lease);
       const first = await list("limit=2");
@@ -170,7 +170,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       expect((await list("fieldSelector=spec.holderIdentity%3Dx")).status).toBe(400);
     });
 
-    it("newer than all there is are refused for now, and say so", async () => {
+    it("fail with ResourceVersionTooLarge for a future resourceVersion", async () => {
       const { list } = await start();
       const now = Number((await list()).body.metadata?.resourceVersion);
       const ahead = await list(`resourceVersion=${now + 1_000_000}&resourceVersionMatch=NotOlderThan`);
@@ -180,12 +180,12 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
   });
 };
 
-/** `forget`: nothing older than now can be watched from any more. */
+/** `forget` compacts the history, so earlier revisions can no longer be watched. */
 export const kubeForgetContract = (
   name: string,
   harness: () => Promise<ApiHarness & { forget: () => Promise<void> }>,
 ) => {
-  it(`API server (${name}): a watch from what was forgotten ends with an error 410 in the stream`, {
+  it(`API server (${name}): a watch from a compacted revision ends with a 410 ERROR event`, {
     timeout: 60_000,
   }, async () => {
     const api = await harness();

@@ -1,4 +1,4 @@
-/** What every Ledger must do. One suite for all of them. */
+/** The contract for every Ledger implementation. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { askToSend, type Effect, endSend } from "../../src/core/effect.ts";
 import type { Token } from "../../src/core/token.ts";
@@ -6,7 +6,7 @@ import type { EffectName, Ledger, Write } from "../../src/ledger/port.ts";
 
 export interface LedgerHarness {
   ledger: Ledger;
-  /** A resource whose mark stands at 7, and how to raise it. */
+  /** A resource with high-water mark 7, which `advance` raises. */
   resource: string;
   advance(token: Token): Promise<void>;
 }
@@ -28,7 +28,7 @@ const sending = (token: number, from?: Effect<unknown>, again = false): Effect<u
 
 const ended = (effect: Effect<unknown>, how: "unknown" | "rejected"): Effect<unknown> => {
   const over = endSend(effect, effect.sends.length - 1, how);
-  if (over === undefined) throw new Error("it ends");
+  if (over === undefined) throw new Error("expected the send to end");
   return over;
 };
 
@@ -52,7 +52,7 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       });
     const answer = { value: { id: "ch_1", amount: 1.5, nested: [null, "é"] } };
 
-    test("gives back what was written", async () => {
+    test("reads back a written entry", async () => {
       expect(await harness.ledger.read(charge)).toBeUndefined();
       const sent = sending(7);
       expect(await write(0n, sent)).toBe(1n);
@@ -67,7 +67,7 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       expect((await harness.ledger.read(charge))?.effect).toEqual(done);
     });
 
-    test("of two writes on one version one is refused", async () => {
+    test("accepts only one of two writes based on the same version", async () => {
       const both = await Promise.all([write(0n, sending(7)), write(0n, sending(7))]);
       expect(both).toHaveLength(2);
       expect(both).toEqual(expect.arrayContaining([1n, undefined]));
@@ -77,7 +77,7 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       expect(await write(9n, sending(7), 7, { id: "never seen" })).toBeUndefined();
     });
 
-    test("claims what is new, and else shows what there is, also to an old token", async () => {
+    test("claims a new effect, or returns the existing one even for a stale token", async () => {
       const claim = (token: number, id = charge.id) =>
         harness.ledger.claim({
           ...charge,
@@ -96,7 +96,7 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       await expect(claim(7, "another")).rejects.toThrow("stale_fencing_token");
     });
 
-    test("counts from the first send of a key, however often that is sent again", async () => {
+    test("measures an idempotency key's age from its first send", async () => {
       const ageOf = async (): Promise<number> => (await harness.ledger.read(charge))?.firstSentMs ?? -1;
       const intended: Effect<unknown> = { state: "intended", digest: "d", sends: [] };
       await write(0n, intended);
@@ -118,7 +118,7 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       expect(entry?.firstSentMs).toBeLessThanOrEqual((entry?.changedMs ?? -1) + 1);
     });
 
-    test("nothing new is sent or intended under an old token; how a send ended is recorded all the same", async () => {
+    test("rejects new sends and intents under a stale token but records outcomes", async () => {
       const sent = sending(7);
       await write(0n, sent);
       await harness.advance(t(8));
@@ -126,15 +126,15 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       const intended: Effect<unknown> = { state: "intended", digest: "d", sends: [] };
       await expect(write(0n, intended, 7, { id: "another" })).rejects.toThrow("stale_fencing_token");
       const unknown = endSend(sent, 0, "unknown");
-      if (unknown === undefined) throw new Error("it ends");
-      // Still on its way, then given up.
+      if (unknown === undefined) throw new Error("expected the send to end");
+      // The stale holder reports the send as still in flight, then as unknown.
       expect(await write(1n, sent)).toBe(2n);
       expect(await write(2n, unknown)).toBe(3n);
       await expect(write(3n, sending(7, unknown))).rejects.toThrow("stale_fencing_token");
       expect(await write(3n, sending(8, unknown), 8)).toBe(4n);
     });
 
-    test("only what is unknown is decided, by one of many", async () => {
+    test("reconciles only unknown effects and accepts one of several concurrent decisions", async () => {
       const sent = sending(7);
       await write(0n, sent);
       const decision = { state: "succeeded", reason: "it is in their books" } as const;
@@ -143,18 +143,18 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       const unknown = endSend(sent, 0, "unknown");
       if (unknown !== undefined) await write(1n, unknown);
       const entry = await harness.ledger.read(charge);
-      if (entry === undefined) throw new Error("it is there");
+      if (entry === undefined) throw new Error("ledger entry not found");
       const decided = await Promise.all([1, 2, 3].map(() => harness.ledger.decide(entry, decision)));
       expect(decided.filter(Boolean)).toHaveLength(1);
       const after = await harness.ledger.read(charge);
       expect(after?.effect).toMatchObject({ state: "succeeded", decision });
-      // A later word of the sender takes nothing from what was decided.
+      // A late report from the sender preserves the recorded decision.
       const late = after && endSend(after.effect, 0, "succeeded", answer);
       if (late !== undefined) await write(after?.version ?? 0n, late);
       expect((await harness.ledger.read(charge))?.effect.decision).toMatchObject(decision);
     });
 
-    test("what a sender that is gone has sent is decided like what is unknown", async () => {
+    test("allows reconciling a send whose sender has timed out", async () => {
       const decision = { state: "rejected", reason: "not in their books" } as const;
       await write(0n, sending(7), 7, { leaseMs: 1 });
       await expect
@@ -165,13 +165,13 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
         .toBe(true);
       const after = await harness.ledger.read(charge);
       expect(after?.effect).toMatchObject({ state: "rejected", decision });
-      // It was not gone, and was answered.
+      // The sender was still alive and received a response.
       const late = after && endSend(after.effect, 0, "succeeded", answer);
       expect(late && (await write(after?.version ?? 0n, late))).toBe(3n);
       expect((await harness.ledger.read(charge))?.effect.state).toBe("succeeded");
     });
 
-    test("an answer is kept for as long as was asked; its end for ever", async () => {
+    test("expires the stored response but keeps the outcome", async () => {
       const done = endSend(sending(7), 0, "succeeded", answer);
       if (done !== undefined) await write(0n, done, 7, { keepMs: -1 });
       const entry = await harness.ledger.read(charge);
@@ -179,7 +179,7 @@ export const ledgerContract = (name: string, make: () => Promise<LedgerHarness>)
       expect(entry?.effect.answer).toBeUndefined();
     });
 
-    test("lists the effects of a resource, newest first, and those without an end", async () => {
+    test("lists effects newest first, filtered by resource or unresolved state", async () => {
       await write(0n, sending(7), 7, { id: "a" });
       await write(0n, sending(7), 7, { id: "b" });
       const done = endSend(sending(7), 0, "succeeded", answer);

@@ -1,4 +1,4 @@
-/** What the model can do to its clients that a real server cannot be asked for: faults, restores, partitions, all repeatable. */
+/** Deterministic faults, restores and partitions, which only the in-memory API server supports. */
 import { describe, expect, it } from "vitest";
 import type { Transport } from "../../src/kube/types.ts";
 import { makeFakeClock, makeFakeRandom, settle } from "../support/clock.ts";
@@ -29,11 +29,11 @@ const create = (transport: Transport, name: string, holder = "x") =>
 const names = async (transport: Transport) =>
   ((await send(transport, "GET", leases("shop"))).body.items ?? []).map(({ metadata }) => metadata?.name);
 
-describe("faults of one request", () => {
+describe("request faults", () => {
   const lost: [string, Fault, boolean, string[]][] = [
     ["no connection", notConnected, false, []],
     ["the request is lost", requestLost, true, []],
-    ["the answer is lost", answerLost, true, ["a"]],
+    ["the response is lost", answerLost, true, ["a"]],
   ];
   it.each(lost)("%s", async (_name, fault, sent, there) => {
     const { api, one } = await start();
@@ -43,14 +43,14 @@ describe("faults of one request", () => {
     expect((await create(one, "b")).status).toBe(201);
   });
 
-  it("an answer of its own, with what the server asks for", async () => {
+  it("returns an injected error without applying the request", async () => {
     const { api, one } = await start();
     api.fault({ verb: "post" }, answered("TooManyRequests", { retryAfterSeconds: 3 }));
     expect(await create(one, "a")).toMatchObject({ status: 429, reason: "TooManyRequests" });
     expect(await names(one)).toEqual([]);
   });
 
-  it("late on its way there, and applied although its sender has given up", async () => {
+  it("applies a delayed request after the client has aborted", async () => {
     const { clock, api, one } = await start();
     api.fault({ verb: "post" }, delayed(clock, 1_000));
     const giveUp = new AbortController();
@@ -72,7 +72,7 @@ describe("faults of one request", () => {
     expect(await names(one)).toEqual(["a"]);
   });
 
-  it("at a barrier, before or after it was applied, in the order of arrival", async () => {
+  it("holds requests or responses at a barrier in arrival order", async () => {
     for (const way of ["there", "back"] as const) {
       const { api, admin, one } = await start();
       const barrier = makeBarrier(way);
@@ -86,7 +86,7 @@ describe("faults of one request", () => {
     }
   });
 
-  it("for as many requests as was said, and for those that match only", async () => {
+  it("affects only matching requests until removed", async () => {
     const { api, admin, one } = await start();
     const heal = api.fault({ client: "one", verb: "post" }, requestLost, 5);
     expect((await create(admin, "a")).status).toBe(201);
@@ -98,7 +98,7 @@ describe("faults of one request", () => {
 });
 
 describe("partition and outage", () => {
-  it("a partitioned client hears nothing until it gives up; others go on", async () => {
+  it("a partitioned client times out while others are served", async () => {
     const { clock, api, admin, one } = await start();
     const stop = new AbortController();
     const watch = await one.open(
@@ -131,7 +131,7 @@ describe("partition and outage", () => {
     expect(api.watches.count("one")).toBe(0);
   });
 
-  it("nothing listens while the server is stopped, and what was stored is there afterwards", async () => {
+  it("a stopped server refuses connections and keeps its data", async () => {
     const { api, one } = await start();
     await create(one, "a");
     api.stop();
@@ -142,7 +142,7 @@ describe("partition and outage", () => {
 });
 
 describe("snapshot and restore", () => {
-  it("take revisions, objects and history back; a watch from what is now the future is deaf", async () => {
+  it("rolls back objects and revisions, so a resumed watch misses reused revisions", async () => {
     const { clock, api, one } = await start();
     await create(one, "a");
     const snapshot = api.snapshot();
@@ -177,7 +177,7 @@ describe("snapshot and restore", () => {
   });
 });
 
-it("one seed is one run: uids, times and versions are the same", async () => {
+it("the same seed produces the same UIDs, times and versions", async () => {
   const run = async (seed: number) => {
     const { clock, one } = await start(seed);
     await create(one, "a");
@@ -188,7 +188,7 @@ it("one seed is one run: uids, times and versions are the same", async () => {
   expect(await run(7)).toEqual(await run(7));
 });
 
-it("tables answer who somebody is and what he may do", async () => {
+it("authenticates and authorizes the registered users", async () => {
   const { api, one } = await start();
   api.reviews.login("secret", { username: "ann", uid: "1", groups: ["staff"] });
   api.reviews.allow("ann", "acquire", "shop/orders");

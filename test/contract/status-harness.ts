@@ -1,4 +1,4 @@
-/** The store `Status` over any KubeClient: the model of the API server, or the real one. */
+/** A harness for the `Status` store on a real or in-memory API server. */
 import { fencedSequenceKind } from "../../src/kube/kinds.ts";
 import type { KubeClient, WriteResult } from "../../src/kube/types.ts";
 import { confirmDelete, apiVersion, sequenceName } from "../../src/api/names.ts";
@@ -17,7 +17,7 @@ const done = <T>(result: WriteResult<T>): T => {
 
 export type Flake = "answer-lost" | "request-lost" | "conflict";
 
-/** A client whose next `times` writes go wrong in one way. */
+/** A client whose next `times` writes fail with `fault`. */
 const flakyClient = (client: KubeClient, fault: Flake, times: number): KubeClient => {
   let left = times;
   const spoiled = async <T>(write: () => Promise<WriteResult<T>>): Promise<WriteResult<T>> => {
@@ -25,8 +25,8 @@ const flakyClient = (client: KubeClient, fault: Flake, times: number): KubeClien
     left -= 1;
     if (fault === "answer-lost") await write();
     return fault === "conflict"
-      ? { outcome: "conflict", message: "spoiled" }
-      : { outcome: "unknown", message: "spoiled" };
+      ? { outcome: "conflict", message: "injected fault" }
+      : { outcome: "unknown", message: "injected fault" };
   };
   return {
     ...client,
@@ -36,7 +36,7 @@ const flakyClient = (client: KubeClient, fault: Flake, times: number): KubeClien
   };
 };
 
-/** `copies`: whether the server lets a status be written that names another object. `admin`: who may delete. */
+/** `copies`: whether the server accepts a status copied from another object. `admin` has delete permission. */
 export const statusHarness = (
   client: KubeClient,
   { copies, admin = client }: { copies: boolean; admin?: KubeClient },

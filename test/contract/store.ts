@@ -1,21 +1,21 @@
-/** What every SequenceStore must do. One suite for all of them. */
+/** The contract for every SequenceStore implementation. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { lastToken, noToken, type Token } from "../../src/core/token.ts";
 import type { Reservation, ResourceKey, SequenceStore } from "../../src/token-store/port.ts";
 
 export interface StoreHarness {
   issuer: string;
-  /** A client of its own of the same sequences, as another replica has; `issuer` where it serves another cluster. */
+  /** Creates an independent client, like another replica's. Pass `issuer` to act as another cluster. */
   store(issuer?: string): SequenceStore;
-  /** The sequence moves to another store. */
+  /** Seals the sequence, as when migrating to another store. */
   seal(resource: ResourceKey): Promise<void>;
-  /** Deleted by force. */
+  /** Force-deletes the sequence. */
   remove(resource: ResourceKey): Promise<void>;
-  /** Made, but never opened. Left out where making and opening are one step. */
+  /** Creates a sequence without opening it. Omit if the store does both in one step. */
   makeUnopened?: (resource: ResourceKey) => Promise<void>;
-  /** Deleted, and put back by a backup tool with what it claimed before. Left out where that is not possible. */
+  /** Deletes the sequence and restores it as a backup tool would. Omit if unsupported. */
   copy?: (resource: ResourceKey, claims?: { issuer?: string }) => Promise<void>;
-  /** A client whose next writes to the sequence are answered late or never, whether they arrived or not. */
+  /** Creates a client whose next `times` writes fail with `fault`. */
   flaky?: (fault: "answer-lost" | "request-lost" | "conflict", times: number) => SequenceStore;
 }
 
@@ -58,14 +58,14 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       key = `contract/orders-${process.pid}-${keys}`;
     });
 
-    test("missing: reserve refuses, read says so", async () => {
+    test("reports a missing sequence and rejects reservations", async () => {
       expect(await store.read(key)).toEqual({ state: "missing" });
       expect(await store.reserve(key, 1n, noToken)).toEqual({ outcome: "not_ready", reason: "missing" });
       expect(await store.reserve(key, 0n, t(5))).toEqual({ outcome: "not_ready", reason: "missing" });
       expect(await store.read(key)).toEqual({ state: "missing" });
     });
 
-    test("opened at a number, tokens start above it", async () => {
+    test("issues tokens above the opening value", async () => {
       const opened = await store.open(key, t(40));
       expect(opened).toMatchObject({
         state: "open",
@@ -78,14 +78,14 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await store.read(key)).toMatchObject({ state: "open", base: 40n, ceiling: 42n });
     });
 
-    test("opening an open one changes nothing", async () => {
+    test("opening an already open sequence has no effect", async () => {
       await store.open(key, t(3));
       await store.reserve(key, 10n, noToken);
       expect(await store.open(key, t(500))).toMatchObject({ state: "open", base: 3n, ceiling: 13n });
       expect(await h.store().open(key, noToken)).toMatchObject({ state: "open", ceiling: 13n });
     });
 
-    test("atLeast lifts the block, and a lower one does nothing", async () => {
+    test("atLeast raises the range only when it exceeds the ceiling", async () => {
       await store.open(key, noToken);
       expect(await store.reserve(key, 5n, t(100))).toEqual({
         outcome: "reserved",
@@ -95,7 +95,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await store.reserve(key, 5n, t(7))).toEqual({ outcome: "reserved", base: 105n, ceiling: 110n });
     });
 
-    test("count 0 raises and hands out nothing", async () => {
+    test("count 0 raises the ceiling without reserving tokens", async () => {
       await store.open(key, noToken);
       await store.reserve(key, 5n, noToken);
       expect(await store.reserve(key, 0n, t(64))).toEqual({ outcome: "reserved", base: 64n, ceiling: 64n });
@@ -103,14 +103,14 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await store.reserve(key, 1n, noToken)).toEqual({ outcome: "reserved", base: 64n, ceiling: 65n });
     });
 
-    test("count 0 without a raise is answered by what is stored now, not by what was known", async () => {
+    test("count 0 returns the stored ceiling instead of a cached one", async () => {
       await store.open(key, noToken);
       await store.reserve(key, 5n, noToken);
       await h.store().reserve(key, 5n, noToken);
       expect(await store.reserve(key, 0n, noToken)).toEqual({ outcome: "reserved", base: 10n, ceiling: 10n });
     });
 
-    test("rivals get blocks that share nothing, and the ceiling never falls", async () => {
+    test("concurrent replicas reserve disjoint ranges and the ceiling never decreases", async () => {
       await store.open(key, noToken);
       const replicas = [store, h.store(), h.store()];
       const blocks: Block[] = [];
@@ -128,7 +128,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(low).toBe(t(5 * 3 * 8));
     });
 
-    test("the last token can be given, then the range has ended", async () => {
+    test("issues the maximum token, then reports exhaustion", async () => {
       await store.open(key, t(lastToken - 3n));
       expect(await store.reserve(key, 2n, noToken)).toMatchObject({ ceiling: lastToken - 1n });
       expect(await store.reserve(key, 64n, noToken)).toEqual({
@@ -145,7 +145,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await store.read(key)).toMatchObject({ state: "open", ceiling: lastToken });
     });
 
-    test("nothing wraps: a raise beyond the last token ends there", async () => {
+    test("caps the ceiling at the maximum token without overflow", async () => {
       await store.open(key, noToken);
       expect(await store.reserve(key, 0n, t(lastToken + 1n))).toMatchObject({ ceiling: lastToken });
       expect(await store.reserve(key, 1n, noToken)).toEqual({ outcome: "exhausted" });
@@ -161,7 +161,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await ceilingOf(h.store(), key)).toBe(9_007_199_254_740_993n);
     });
 
-    test("sealed: nothing is reserved any more, also by who did not see it", async () => {
+    test("rejects reservations on a sealed sequence despite a stale cache", async () => {
       await store.open(key, t(5));
       await store.reserve(key, 1n, noToken);
       await h.seal(key);
@@ -170,7 +170,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await store.open(key, t(100))).toMatchObject({ state: "open", sealed: true, ceiling: 6n });
     });
 
-    test("another issuer is refused and changes nothing", async () => {
+    test("rejects another issuer without changing the sequence", async () => {
       await store.open(key, t(5));
       const foreign = h.store("another-cluster");
       expect(await foreign.reserve(key, 1n, t(50))).toEqual({ outcome: "issuer_mismatch", issuer: h.issuer });
@@ -178,7 +178,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await store.read(key)).toMatchObject({ ceiling: 5n, issuer: h.issuer });
     });
 
-    test("deleted by force: who knew it notices", async () => {
+    test("detects that a cached sequence was force-deleted", async () => {
       await store.open(key, t(5));
       await store.reserve(key, 1n, noToken);
       await h.remove(key);
@@ -187,14 +187,14 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       expect(await store.reserve(key, 1n, noToken)).toEqual({ outcome: "reserved", base: 9n, ceiling: 10n });
     });
 
-    test("rivals open it once", async () => {
+    test("concurrent opens initialize the sequence once", async () => {
       const states = await Promise.all(
         [store, h.store(), h.store()].map((replica) => replica.open(key, t(7))),
       );
       for (const state of states) expect(state).toMatchObject({ state: "open", base: 7n, ceiling: 7n });
     });
 
-    test("resources do not meet", async () => {
+    test("keeps the sequences of different resources independent", async () => {
       const other: ResourceKey = `${key}-b`;
       await store.open(key, noToken);
       await store.open(other, t(9));
@@ -204,7 +204,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
     });
 
     if (harness().makeUnopened !== undefined)
-      test("unopened: reserve refuses until it is opened", async () => {
+      test("rejects reservations until the sequence is opened", async () => {
         await h.makeUnopened?.(key);
         expect(await store.read(key)).toEqual({ state: "unopened" });
         expect(await store.reserve(key, 1n, noToken)).toEqual({ outcome: "not_ready", reason: "unopened" });
@@ -212,7 +212,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
       });
 
     if (harness().copy !== undefined) {
-      test("a copy counts as empty, and is opened above what it claims", async () => {
+      test("a restored copy must be reopened and continues above its ceiling", async () => {
         await store.open(key, noToken);
         await store.reserve(key, 30n, noToken);
         await h.copy?.(key);
@@ -222,13 +222,13 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
         expect(await store.reserve(key, 1n, noToken)).toMatchObject({ base: 30n });
       });
 
-      test("a copy is opened at what is asked for where that is higher", async () => {
+      test("a restored copy opens at the requested value if that is higher", async () => {
         await store.open(key, t(30));
         await h.copy?.(key);
         expect(await store.open(key, t(77))).toMatchObject({ state: "open", base: 77n, ceiling: 77n });
       });
 
-      test("a copy from another cluster stays closed: that one may still issue", async () => {
+      test("a copy from another cluster stays closed because that cluster may still issue tokens", async () => {
         await store.open(key, t(30));
         await h.copy?.(key, { issuer: "another-cluster" });
         expect(await store.open(key, t(77))).toEqual({
@@ -245,7 +245,7 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
 
     if (harness().flaky !== undefined) {
       test.for(["answer-lost", "request-lost", "conflict"] as const)(
-        "%s: the block is a gap or another one, and never given twice",
+        "%s: never reserves a range twice",
         async (fault) => {
           await store.open(key, noToken);
           const flaky = h.flaky?.(fault, 2) ?? store;
@@ -257,14 +257,14 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
         },
       );
 
-      test("no end of lost answers: unavailable, within bounds", async () => {
+      test("returns unavailable after bounded retries when every response is lost", async () => {
         await store.open(key, noToken);
         const flaky = h.flaky?.("answer-lost", Number.POSITIVE_INFINITY) ?? store;
         expect(await flaky.reserve(key, 1n, noToken)).toMatchObject({ outcome: "unavailable" });
         expect(reserved(await store.reserve(key, 1n, noToken)).base).toBeGreaterThan(0n);
       });
 
-      test("opening survives a lost answer", async () => {
+      test("opens despite a lost response", async () => {
         const flaky = h.flaky?.("answer-lost", 2) ?? store;
         expect(await flaky.open(key, t(6))).toMatchObject({ state: "open", base: 6n, ceiling: 6n });
       });

@@ -1,9 +1,9 @@
 /**
- * Everything that users rely on, a line each, read from what the product itself prints, exports and documents.
+ * Lists the public interface, one item per line, from the product's output, exports and reference pages.
  *
- * `surface.txt` holds what was released, and `sql.txt` the same of the schema in a database. At a release,
- * `node test/released/inventory.ts` and `node test/released/sql.ts` print them anew. Until then a line may leave them only
- * where what it promised was wrong, with the reason in the commit.
+ * `surface.txt` records the released interface and `sql.txt` the released SQL objects. Regenerate them at a release
+ * with `node test/released/inventory.ts` and `node test/released/sql.ts`. Between releases, remove a line only if it
+ * was incorrect, and give the reason in the commit.
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,10 +16,10 @@ import { cli } from "../unit/cli/in-process.ts";
 const root = join(import.meta.dirname, "../..");
 const text = (path: string): string => readFileSync(join(root, path), "utf8");
 
-/** Columns for people to read: their words may change. */
+/** Descriptive columns, whose wording may change. */
 const prose = ["Meaning", "Means", "What to do", "Title"];
 
-/** The tables of a generated page: a line for each word of each cell, with the place where it stands. */
+/** Lists each value in a generated page's tables with its section, row and column. */
 const page = (path: string): string[] => {
   const lines: string[] = [];
   let section = "";
@@ -41,7 +41,7 @@ const page = (path: string): string[] => {
     else if (!cells[0]?.startsWith("---") && !head.includes("Message"))
       cells.forEach((cell, index) => {
         const column = head?.[index] ?? "";
-        // That there is no default is no promise.
+        // The absence of a default is not part of the interface.
         if (prose.includes(column) || (column === "Default" && cell === "")) return;
         const words = [...cell.matchAll(/`([^`]+)`/g)].map(([, word]) => word);
         for (const word of words.length > 0 ? words : [cell || "no"])
@@ -76,7 +76,7 @@ const defaults = (value: unknown, path: string): string[] =>
     ? Object.entries(value).flatMap(([name, child]) => defaults(child, `${path}.${name}`))
     : [`${path} is ${JSON.stringify(value)} by default`];
 
-/** Commands, and their flags with what follows each. */
+/** Lists commands, flags and flag placeholders. */
 const commands = async (words: readonly string[] = []): Promise<string[]> => {
   const { stdout } = await cli([...words, "--help"]);
   const name = ["fenceline", ...words].join(" ");

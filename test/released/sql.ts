@@ -1,4 +1,4 @@
-/** What a login with one of our roles can call and read in a guarded database, a line each. See `inventory.ts`. */
+/** Lists the functions and columns accessible to each Fenceline database role. See `inventory.ts`. */
 import type { Client } from "pg";
 import { makeLab } from "../harness/postgres-servers/lab.ts";
 import { startServer } from "../harness/postgres-servers/server.ts";

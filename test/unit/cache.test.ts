@@ -14,7 +14,7 @@ afterAll(async () => {
   await rm(home, { recursive: true });
 });
 
-test("what was built is kept while it is used; of the rest, the oldest goes first", async () => {
+test("the build cache evicts the least recently used entry", async () => {
   const built: number[] = [];
   const build = (part: number) =>
     cached(

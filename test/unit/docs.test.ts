@@ -1,4 +1,4 @@
-/** What the guides show has to be taken as it stands. */
+/** Checks that the documentation matches the code. */
 import { existsSync, globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
@@ -17,13 +17,13 @@ import { makeProcessMetrics } from "../../src/runtime/process-metrics.ts";
 const root = path.join(import.meta.dirname, "../..");
 const docs = path.join(root, "docs");
 
-test("the controller takes the configuration of the guide", () => {
+test("the controller accepts the documented example configuration", () => {
   const [, example = ""] =
     /```yaml\n([^]*?)```/.exec(readFileSync(path.join(docs, "reference/configuration.md"), "utf8")) ?? [];
   expect(controllerConfig.parse(parse(example))).toMatchObject({ watchNamespaces: ["shop", "depot"] });
 });
 
-test("each page that a message or a manifest names is there", () => {
+test("every page referenced by a message or manifest exists", () => {
   const files = globSync(["src/**/*.ts", "charts/**/*.{yaml,txt,tpl}", "deploy/**/*.yaml"], { cwd: root });
   const named = files.flatMap((file) =>
     [...readFileSync(path.join(root, file), "utf8").matchAll(/\bdocs\/[\w/-]+\.md\b/g)].map(([page]) => page),
@@ -32,7 +32,7 @@ test("each page that a message or a manifest names is there", () => {
   expect(named.filter((page) => !existsSync(path.join(root, page)))).toEqual([]);
 });
 
-test("no guide watches several kinds at once: kubectl refuses it", () => {
+test("no guide watches several kinds at once, which kubectl rejects", () => {
   const files = globSync(["*.md", "docs/**/*.md", "deploy/**/*.{md,yaml}", "charts/**/*.txt"], { cwd: root });
   const watched = files.flatMap(
     (file) => readFileSync(path.join(root, file), "utf8").match(/kubectl .*--watch\b/g) ?? [],
@@ -57,7 +57,7 @@ test.each(Object.entries(conditionReasons))(
   },
 );
 
-test("docs/operations/monitoring.md explains each metric, and no other", () => {
+test("docs/operations/monitoring.md lists exactly the exported metrics", () => {
   const registries = [makeMetrics({ perResource: true }).registry, makeGatewayMetrics().registry];
   const ofAgents = [
     ...metricsText({ holds: [], workAfterLossMs: () => 0 } as never).matchAll(/^# TYPE (\w+)/gm),
@@ -69,7 +69,7 @@ test("docs/operations/monitoring.md explains each metric, and no other", () => {
   expect(rowsBelow("## Metrics").toSorted()).toEqual(names.toSorted());
 });
 
-test("alerts and dashboard ask for metrics that are there, also without those of each resource", () => {
+test("alerts and the dashboard use only metrics that exist with per-resource metrics disabled", () => {
   const registries = [
     makeMetrics({ perResource: false }).registry,
     makeGatewayMetrics().registry,
@@ -85,7 +85,7 @@ test("alerts and dashboard ask for metrics that are there, also without those of
   }
 });
 
-test("each alert opens a page of the runbook that says what it means, whom it hurts, how to look and what to do", () => {
+test("every alert has a runbook page with the standard sections", () => {
   const opened = [...alertRules().matchAll(/runbook: kubectl fence runbook (\w+)$/gm)].map(
     ([, alert]) => `docs/runbook/${alert}.md`,
   );
@@ -103,7 +103,7 @@ test("each alert opens a page of the runbook that says what it means, whom it hu
   }
 });
 
-test("each code that is named anywhere is one of the list, and opens a page or says what is looked at", () => {
+test("every referenced doctor code is defined and has a runbook entry", () => {
   const files = globSync(["*.md", "{docs,src,charts,deploy,test}/**/*.{ts,md,yaml,txt}"], {
     cwd: root,
     exclude: ["**/node_modules/**"],
@@ -118,14 +118,14 @@ test("each code that is named anywhere is one of the list, and opens a page or s
   expect(() => runbook("FL1", undefined)).toThrow("runbook page FL1 not found: run fenceline runbook");
 });
 
-/** Anchor of a heading, as GitHub makes it. */
+/** GitHub's anchor for a heading. */
 const anchorOf = (heading: string): string =>
   heading
     .toLowerCase()
     .replaceAll(/[^\p{L}\p{N} _-]/gu, "")
     .replaceAll(" ", "-");
 
-test("each link in the docs leads somewhere", () => {
+test("every relative link in the docs resolves", () => {
   const files = globSync(["*.md", "{docs,test,deploy,charts}/**/*.md"], {
     cwd: root,
     exclude: ["**/node_modules/**"],
@@ -144,7 +144,7 @@ test("each link in the docs leads somewhere", () => {
   expect(broken).toEqual([]);
 });
 
-test("docs/development/architecture.md has each folder of src, with what it may import", () => {
+test("docs/development/architecture.md lists each src directory and its allowed imports", () => {
   const page = readFileSync(path.join(docs, "development/architecture.md"), "utf8");
   const rows = new Map(
     [...page.matchAll(/^\| `src\/([\w-]+)` \| .+ \| (.+) \|$/gm)].map(([, folder = "", imports = ""]) => [
@@ -154,14 +154,14 @@ test("docs/development/architecture.md has each folder of src, with what it may 
   );
   const folders = globSync("src/*/", { cwd: root }).map((folder) => path.basename(folder));
   expect([...rows.keys()].toSorted()).toEqual(folders.toSorted());
-  // The one folder that may import nearly all of them says which it may not.
+  // The row for src/dev lists exclusions instead, because it may import almost everything.
   rows.delete("dev");
   expect(Object.fromEntries(rows)).toEqual(
     Object.fromEntries([...rows.keys()].map((folder) => [folder, allowedImports[folder]])),
   );
 });
 
-test("docs/development/architecture.md names files that are there", () => {
+test("docs/development/architecture.md references only existing files", () => {
   const page = readFileSync(path.join(docs, "development/architecture.md"), "utf8");
   const named = [...page.matchAll(/`((?:src|test)\/[\w./-]+|[a-z-]+\.(?:ts|sql))`/g)].map(
     ([, file = ""]) => file,

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
 
-it("tests see no cluster of somebody's in their environment", () => {
+it("the test environment has no inherited cluster configuration", () => {
   expect(Object.keys(process.env).filter((name) => /^KUBECONFIG$|^KUBERNETES_/.test(name))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** docs/development/verification.md can be checked by whoever doubts it: each command there runs something, and each page is there. */
+/** Checks that the commands and links in docs/development/verification.md resolve. */
 import { globSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -21,7 +21,7 @@ const filesOf = (level: string): string[] =>
       : [],
   );
 
-/** What a command would run: scripts and test files. */
+/** The scripts and test files that a command would run. */
 const runs = (command: string): string[] => {
   const [program, verb = "", ...rest] = command.split(" ");
   if (program === "node") return globSync(verb, { cwd: root });
@@ -36,7 +36,7 @@ describe("docs/development/verification.md", () => {
     expect(runs(command)).not.toEqual([]);
   });
 
-  it("says what all of it does not show, and promises nothing", () => {
+  it("states its limitations, avoids absolute claims and links to existing pages", () => {
     expect(text).toMatch(/\n## What none of it shows\n(\n- \*\*.+){5}/);
     expect(text).not.toMatch(/guaranteed|bug-free|never fails/i);
     const pages = [...text.matchAll(/\]\(([^)#]+)[^)]*\)/g)].map(([, page = ""]) =>

@@ -29,11 +29,11 @@ interface Answer {
   status: number;
   headers: http.IncomingHttpHeaders;
   text: string;
-  /** The code of the error that ended it, if any. */
+  /** The error code, if the request failed. */
   error?: string;
 }
 
-/** One request over HTTP/1.1. `started` runs when the head of the answer is there. */
+/** Sends an HTTP/1.1 request. `started` runs when the response headers arrive. */
 const ask = (
   method: string,
   path: string,
@@ -61,7 +61,7 @@ const put = (name = "orders") => ask("PUT", `${leases}/${name}`, "lease");
 
 const status = async (name: string) => (await put(name)).status;
 
-/** A watch whose text can be looked at while it runs. */
+/** Opens a watch whose output can be inspected while it runs. */
 const watching = async () => {
   const state = { text: "", error: "", ended: false };
   const started = Promise.withResolvers<http.IncomingMessage>();
@@ -73,7 +73,7 @@ const watching = async () => {
   });
   return { state, response: await started.promise };
 };
-/** What a proxy of this seed does to twelve requests of which it spoils half. */
+/** The statuses of twelve requests through a seeded proxy with a 50% fault rate. */
 const spoiled = async (seed: number) => {
   await using other = await startHttpProxy({
     target: upstream.url,
@@ -87,8 +87,8 @@ const spoiled = async (seed: number) => {
   return statuses;
 };
 
-describe("HTTP proxy, passing on", () => {
-  it("forwards method, path, body and answer, and keeps connections alive", async () => {
+describe("HTTP proxy forwarding", () => {
+  it("forwards method, path, body and response, and keeps connections alive", async () => {
     const first = await ask("PUT", `${leases}/orders?fieldManager=me`, "the lease");
     expect(first).toMatchObject({ status: 200, text: "answer 1\n" });
     expect(upstream.seen[0]).toMatchObject({
@@ -100,7 +100,7 @@ describe("HTTP proxy, passing on", () => {
     expect(proxy.wire.accepted()).toBe(1);
   });
 
-  it("presents its client certificate, but lets a bearer speak for itself", async () => {
+  it("presents its client certificate unless the request has a bearer token", async () => {
     await put();
     await ask("PUT", `${leases}/orders`, "", "mine");
     expect(upstream.seen.map(({ user }) => user)).toEqual(["cert:admin", "Bearer mine"]);
@@ -150,7 +150,7 @@ describe("HTTP proxy, passing on", () => {
     expect(proxy.counts()).toEqual({});
   });
 
-  it("streams a watch as it comes, and ends it upstream when the client leaves", async () => {
+  it("streams a watch and closes it upstream when the client disconnects", async () => {
     const { state, response } = await watching();
     upstream.emit(event(1));
     await expect.poll(() => state.text).toBe(event(1));
@@ -161,7 +161,7 @@ describe("HTTP proxy, passing on", () => {
     await expect.poll(() => upstream.watches()).toBe(0);
   });
 
-  it("resets the client when the server cannot be reached or breaks off", async () => {
+  it("resets the client when the server is unreachable or disconnects", async () => {
     const { state } = await watching();
     upstream.emit(event(1));
     await expect.poll(() => state.text).toBe(event(1));
@@ -171,7 +171,7 @@ describe("HTTP proxy, passing on", () => {
     expect(await put()).toMatchObject({ status: 0, error: "ECONNRESET" });
   });
 
-  it("gives a kubeconfig that leads to it", () => {
+  it("generates a kubeconfig for the proxy", () => {
     const config = JSON.parse(proxy.kubeconfig({ token: "mine", namespace: "shop" }));
     expect(config.clusters[0].cluster.server).toBe(proxy.url.origin);
     expect(Buffer.from(config.clusters[0].cluster["certificate-authority-data"], "base64").toString()).toBe(
@@ -200,7 +200,7 @@ describe("HTTP proxy, faults", () => {
     [410, "Expired"],
     [429, "TooManyRequests"],
     [500, "InternalError"],
-  ])("answers %i with a Status and never asks the server", async (status, reason) => {
+  ])("returns a %i Status without contacting the server", async (status, reason) => {
     using _ = proxy.answer({ verb: "list", resource: "leases" }, { status });
     const answer = await ask("GET", leases);
     expect(answer.status).toBe(status);
@@ -210,7 +210,7 @@ describe("HTTP proxy, faults", () => {
     expect((await put()).status).toBe(200);
   });
 
-  it("answers a watch with 200 and an ERROR event", async () => {
+  it("responds to a watch with 200 and an ERROR event", async () => {
     using _ = proxy.errorEvent(watch, { status: 410 });
     const answer = await ask("GET", `${leases}?watch=true`);
     expect(answer.status).toBe(200);
@@ -246,12 +246,12 @@ describe("HTTP proxy, faults", () => {
     expect(state.text.at(-1)).not.toBe("\n");
   });
 
-  it("truncates an answer with a length", async () => {
+  it("truncates a non-streaming response", async () => {
     using _ = proxy.truncate({ verb: "list" });
     expect(await ask("GET", leases)).toMatchObject({ status: 200, text: "answ", error: "ECONNRESET" });
   });
 
-  it("drops before forwarding: surely not applied", async () => {
+  it("drops a request before forwarding it", async () => {
     const fault = proxy.drop(write, { times: 1 });
     expect(await put()).toMatchObject({ status: 0, error: "ECONNRESET" });
     expect(upstream.seen).toEqual([]);
@@ -259,7 +259,7 @@ describe("HTTP proxy, faults", () => {
     expect((await put()).status).toBe(200);
   });
 
-  it("applies the write and loses the answer", async () => {
+  it("applies a write and drops the response", async () => {
     using _ = proxy.loseAnswer(write, { times: 1 });
     expect(await put()).toMatchObject({ status: 0, error: "ECONNRESET" });
     expect(upstream.seen).toHaveLength(1);
@@ -281,7 +281,7 @@ describe("HTTP proxy, faults", () => {
     expect(gate.hits).toBe(3);
   });
 
-  it("holds the answer of a write that is applied", async () => {
+  it("holds the response to an applied write", async () => {
     using gate = proxy.hold(write, { at: "answer" });
     const answer = put();
     await gate.arrived();
@@ -307,7 +307,7 @@ describe("HTTP proxy, faults", () => {
     expect(proxy.counts()).toEqual({ "update leases": 1 });
   });
 
-  it("delays before and after", async () => {
+  it("delays the request and the response", async () => {
     using _ = proxy.delay(write, { beforeMs: 30, afterMs: 30 });
     const start = performance.now();
     await put();
@@ -345,16 +345,16 @@ describe("HTTP proxy, faults", () => {
     expect([await status("a"), await status("b"), await status("c")]).toEqual([200, 200, 200]);
   });
 
-  it("hits by chance, the same ones for the same seed", async () => {
+  it("injects random faults deterministically per seed", async () => {
     const first = await spoiled(7);
     expect(new Set(first)).toEqual(new Set([200, 500]));
     expect(await spoiled(7)).toEqual(first);
     expect(await spoiled(8)).not.toEqual(first);
   });
 
-  it("breaks its clients' connections too, and heals them with everything else", async () => {
+  it("applies and heals TCP faults on client connections", async () => {
     const { state } = await watching();
-    // On a connection that is there: none can be made into a hole.
+    // Open the connection first: a handshake cannot complete during the fault.
     await put();
     proxy.wire.halfOpen("down");
     upstream.emit(event(1));
@@ -368,7 +368,7 @@ describe("HTTP proxy, faults", () => {
 });
 
 describe("certificates", () => {
-  it("are refused when out of date", async () => {
+  it("are rejected when expired", async () => {
     const old = makeCertificate({
       commonName: "old",
       names: ["127.0.0.1"],

@@ -24,7 +24,7 @@ interface Seen {
   user: string;
 }
 
-/** Remembers what reached it, streams a watch, asks for client certificates. */
+/** Starts a server that records requests, streams watches and requests client certificates. */
 export const startStandIn = async () => {
   const seen: Seen[] = [];
   const watches = new Set<ServerResponse>();

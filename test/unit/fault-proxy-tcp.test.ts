@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { makeCertificate } from "../harness/fault-proxy/certificate.ts";
 import { startTcpProxy, type TcpProxy } from "../harness/fault-proxy/tcp.ts";
 
-/** A client or server side of one connection, with what it saw. */
+/** Records the data, end and error of a socket. */
 const watched = (socket: Socket) => {
   const seen = { text: "", ended: false, error: "" };
   socket.on("data", (chunk: Buffer) => (seen.text += chunk.toString()));
@@ -36,7 +36,7 @@ const talking = async () => {
   one.seen.text = "";
   return one;
 };
-/** Others come and go meanwhile, past the proxy: whatever could pass a loopback has passed it by then. */
+/** Makes direct round trips that bypass the proxy, giving any pending loopback traffic time to arrive. */
 const quiet = async () => {
   for (let round = 0; round < 3; round += 1) {
     const one = client((server.address() as AddressInfo).port);
@@ -61,7 +61,7 @@ afterEach(async () => {
 });
 
 describe("TCP proxy", () => {
-  it("carries both ways, half-closes, and counts connections", async () => {
+  it("forwards data and half-closes in both directions, and counts connections", async () => {
     const one = await talking();
     expect(proxy.connections()).toBe(1);
     one.socket.end("bye");
@@ -70,7 +70,7 @@ describe("TCP proxy", () => {
     expect(proxy.accepted()).toBe(1);
   });
 
-  it("carries more than its window in order", async () => {
+  it("forwards data larger than its buffer in order", async () => {
     const sent = Buffer.alloc(3_000_000, "0123456789");
     const received: Buffer[] = [];
     const sink = createServer((socket) => {
@@ -101,7 +101,7 @@ describe("TCP proxy", () => {
     await expect.poll(() => one.seen.error).toBe("ECONNRESET");
   });
 
-  it("resets a client whose target is not there", async () => {
+  it("resets the client when the target is unreachable", async () => {
     const gone = createServer().listen(0, "127.0.0.1");
     await once(gone, "listening");
     const { port } = gone.address() as AddressInfo;
@@ -125,7 +125,7 @@ describe("TCP proxy", () => {
     await expect.poll(() => other.seen.error).toBe("ECONNRESET");
   });
 
-  it("half-open: a new connection opens, stays silent, and talks after the hole", async () => {
+  it("half-open: accepts a new connection but forwards nothing until healed", async () => {
     using _ = proxy.halfOpen();
     const one = client();
     await once(one.socket, "connect");
@@ -136,7 +136,7 @@ describe("TCP proxy", () => {
     await expect.poll(() => one.seen.text).toBe("echo hello");
   });
 
-  it("one way only: the request is served, its answer lost with the connection", async () => {
+  it("half-open downstream: delivers the request and loses the response", async () => {
     const one = await talking();
     proxy.halfOpen("down");
     one.socket.write("write");
@@ -148,7 +148,7 @@ describe("TCP proxy", () => {
     expect(one.seen.text).toBe("");
   });
 
-  it("one way only: requests stand still while answers pass", async () => {
+  it("half-open upstream: blocks requests and delivers responses", async () => {
     const one = await talking();
     using _ = proxy.halfOpen("up");
     one.socket.write("write");
@@ -157,7 +157,7 @@ describe("TCP proxy", () => {
     expect(served[0]?.seen.text).toBe("hello");
   });
 
-  it("delays each way, and forgets the delay when healed", async () => {
+  it("delays both directions until healed", async () => {
     const one = await talking();
     const fault = proxy.delay(40, { jitterMs: 10 });
     const start = performance.now();
@@ -173,7 +173,7 @@ describe("TCP proxy", () => {
     await expect.poll(() => one.seen.text).toBe("echo slowecho never?");
   });
 
-  it("throttles by connection and way", async () => {
+  it("throttles per connection and direction", async () => {
     const one = await talking();
     using _ = proxy.throttle(10_000, "down");
     const start = performance.now();
@@ -207,7 +207,7 @@ describe("TCP proxy", () => {
     await expect.poll(() => one.seen.text).toBe("echo x");
   });
 
-  it("closes with open connections, a hole and a refusal, and leaves the port", async () => {
+  it("frees its port on close despite open connections and active faults", async () => {
     await talking();
     proxy.halfOpen();
     proxy.refuse();

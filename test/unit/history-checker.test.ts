@@ -1,4 +1,4 @@
-/** Each check of a history fails on the one thing that it is for, and on nothing that is right. */
+/** Each history check detects its own violation and accepts valid histories. */
 import { describe, expect, test } from "vitest";
 import { nobody } from "../../src/controller/resource/boundary-plan.ts";
 import { checkHistory } from "../harness/history-checker/check.ts";
@@ -80,7 +80,7 @@ const broken = (...history: HistoryEvent[]) => [
   ...new Set(checkHistory(history).map(({ invariant }) => invariant)),
 ];
 
-test("a whole history in order breaks nothing", () => {
+test("accepts a valid history", () => {
   expect(
     broken(
       granted(alice, 1n, 0, 10),
@@ -104,59 +104,59 @@ test("a whole history in order breaks nothing", () => {
 });
 
 describe("tokens", () => {
-  test("I1: one token, two attempts", () => {
+  test("I1: detects one token granted to two attempts", () => {
     expect(broken(granted(alice, 1n, 0, 10), granted(bob, 1n, 5, 11))).toContain("I1");
   });
-  test("I2: a later grant with a lower token", () => {
+  test("I2: detects a later grant with a lower token", () => {
     expect(broken(granted(alice, 5n, 0), granted(bob, 4n, 10))).toContain("I2");
   });
-  test("I2 says nothing of grants that were under way together", () => {
+  test("I2: allows concurrent grants in either order", () => {
     expect(broken(granted(alice, 5n, 0, 20), granted(bob, 4n, 10, 30))).toEqual([]);
   });
-  test("I2 lets an attempt have its token again, but not after another's", () => {
+  test("I2: allows a repeated grant unless another attempt was granted in between", () => {
     expect(broken(granted(alice, 1n, 0), granted(alice, 1n, 10))).toEqual([]);
     expect(broken(granted(alice, 1n, 0), granted(bob, 2n, 10), granted(alice, 1n, 20))).toContain("I2");
   });
-  test("I8: a lower token over a restore", () => {
+  test("I8: detects a lower token after a restore", () => {
     expect(broken(granted(alice, 5n, 0), restored(5), granted(bob, 4n, 10))).toEqual(["I8"]);
   });
-  test("I3: a grant that no Lease named, or only later", () => {
+  test("I3: detects a grant that was not first committed to the Lease", () => {
     expect(broken(granted(alice, 1n, 0), commit(bob, 1n, 0.5))).toEqual(["I3"]);
     expect(broken(granted(alice, 1n, 0), commit(alice, 1n, 3))).toEqual(["I3"]);
   });
-  test("I3: an effect under a token that was reserved and never committed", () => {
+  test("I3: detects an effect under an uncommitted token", () => {
     expect(broken(commit(alice, 1n, 0), effect(alice, 2n, 5))).toEqual(["I3"]);
   });
 });
 
 describe("effects", () => {
-  test("I4: an effect of the past after a newer one", () => {
+  test("I4: detects a stale effect after a newer one", () => {
     expect(broken(effect(bob, 42n, 0), effect(alice, 41n, 10))).toEqual(["I4"]);
   });
-  test("I4: an effect that carries no token", () => {
+  test("I4: detects an accepted effect without a token", () => {
     expect(broken(effect(alice, 0n, 0))).toEqual(["I4"]);
     expect(broken({ ...effect(alice, 0n, 0), outcome: "refused" })).toEqual([]);
   });
-  test("I4: an effect of the past after the boundary was advanced to a newer token", () => {
+  test("I4: detects a stale effect after the boundary advanced", () => {
     expect(broken(mark(bob, 42n, 0), effect(alice, 41n, 10))).toEqual(["I4"]);
   });
-  test("I4: a mark that falls, be it over a restore", () => {
+  test("I4: detects a decreasing high-water mark, even across a restore", () => {
     expect(broken(mark(bob, 42n, 0), mark(alice, 41n, 10))).toEqual(["I4"]);
     expect(broken(mark(bob, 42n, 0), mark(alice, 40n, 5, "restore"), mark(alice, 41n, 10, "reopen"))).toEqual(
       ["I4"],
     );
   });
-  test("I4 says nothing of effects under way together", () => {
+  test("I4: allows concurrent effects in either order", () => {
     expect(broken(effect(bob, 42n, 0, 20), effect(alice, 41n, 10, 30))).toEqual([]);
   });
-  test("I9: a grant to which its boundary was advanced too late, or another boundary was", () => {
+  test("I9: detects an advance that is late or on the wrong boundary", () => {
     const grant = { ...granted(alice, 1n, 0), advanced: true };
     expect(broken(grant, commit(alice, 1n, 0.5), mark(alice, 1n, 0.7))).toEqual([]);
     expect(broken(grant, commit(alice, 1n, 0.5), mark(alice, 1n, 7))).toEqual(["I9"]);
     const elsewhere = { ...mark(alice, 1n, 0.7), boundary: "old" };
     expect(broken(grant, commit(alice, 1n, 0.5), elsewhere)).toEqual(["I9"]);
   });
-  test("I9: a grant whose Lease was bound to another boundary before that knew of it", () => {
+  test("I9: detects a Lease rebound to a boundary that has not been advanced", () => {
     const grant = { ...granted(alice, 1n, 0, 10), advanced: true };
     const story = [grant, commit(alice, 1n, 1), mark(alice, 1n, 2)];
     const rebound = commit(alice, 1n, 5, { boundary: "new", renewTime: "t1" });
@@ -164,23 +164,23 @@ describe("effects", () => {
     expect(broken(...story, rebound)).toEqual(["I9"]);
     expect(broken(...story, told(1n), rebound)).toEqual([]);
     expect(broken(...story, told(2n), rebound)).toEqual([]);
-    // It was given back meanwhile: nobody has it, and everything older is refused all the same.
+    // The lease was released in the meantime. The boundary has no holder but still rejects older tokens.
     expect(broken(...story, { ...told(1n), attempt: nobody }, rebound)).toEqual([]);
   });
-  test("I9: an effect of the past where the Lease is bound, after the answer that it is dead", () => {
+  test("I9: detects a stale effect on the newly bound boundary after a newer grant", () => {
     const grant = { ...granted(bob, 2n, 0, 10), advanced: true };
     const story = [commit(alice, 1n, -9_000), commit(bob, 2n, 1), mark(bob, 2n, 2), grant];
     const moved: HistoryEvent = { kind: "move", resource, at: 20, boundary: "new" };
     const there = { ...effect(alice, 1n, 40), boundary: "new" };
     const rebound = commit(bob, 2n, 30, { boundary: "new", renewTime: "t1" });
     expect(broken(...story, moved, rebound, there)).toEqual(["I9"]);
-    // Until the Lease is bound to it, nobody said anything of the new one.
+    // No guarantee covers the new boundary until the Lease is bound to it.
     expect(broken(...story, moved, there)).toEqual([]);
     expect(broken(...story, moved, rebound, { ...there, ...effect(bob, 2n, 40), boundary: "new" })).toEqual(
       [],
     );
   });
-  test("I9: an effect of the past where the Lease was bound last, whatever a copy of it says", () => {
+  test("I9: detects a stale effect on the last bound boundary despite a restored Lease copy", () => {
     const grant = { ...granted(bob, 2n, 20, 30), advanced: true };
     const wanted: HistoryEvent = { kind: "move", resource, at: 0, boundary };
     const copy = { uid: "copy", boundary: "old", binding: "of old" };
@@ -196,7 +196,7 @@ describe("effects", () => {
     const bound = commit(bob, 2n, 6_500, { ...copy, binding: "anew" });
     expect(broken(...story, bound, effect(alice, 1n, 7_000))).toEqual([]);
   });
-  test("I3: a boundary that shuts out whoever the Lease names", () => {
+  test("I3: detects a boundary that rejects the current holder", () => {
     const refused = { ...effect(alice, 1n, 10), outcome: "refused" as const };
     expect(broken(commit(alice, 1n, 0), mark(alice, 1n, 1), refused)).toEqual([]);
     expect(broken(commit(alice, 1n, 0), mark(bob, 2n, 5), refused)).toEqual(["I3"]);
@@ -206,10 +206,10 @@ describe("effects", () => {
 });
 
 describe("ownership", () => {
-  test("I5: a renewal after another's grant", () => {
+  test("I5: detects a renewal after a grant to another attempt", () => {
     expect(broken(granted(alice, 1n, 0), granted(bob, 2n, 10), held("renew", alice, 1n, 20))).toContain("I5");
   });
-  test("I5: a renewal under a token that the Lease does not name, and a refusal of one that it does", () => {
+  test("I5: detects an accepted renewal with the wrong token or a rejected valid one", () => {
     const renewed = held("renew", alice, 1n, 10);
     const refused = { ...renewed, outcome: "refused" as const };
     expect(broken(commit(alice, 1n, 0), renewed)).toEqual([]);
@@ -222,38 +222,38 @@ describe("ownership", () => {
     expect(broken(commit(alice, 1n, 10.5), refused)).toEqual([]);
     expect(broken(commit(alice, 1n, 0), restored(5), refused)).toEqual([]);
   });
-  test("I6: a release after another's grant", () => {
+  test("I6: detects a release after a grant to another attempt", () => {
     expect(broken(granted(alice, 1n, 0), granted(bob, 2n, 10), held("release", alice, 1n, 20))).toContain(
       "I6",
     );
   });
-  test("I6: a release that is repeated after another's grant was done by the first one", () => {
+  test("I6: allows a successful release to be repeated after another grant", () => {
     const late = held("release", alice, 1n, 20);
     const history = [granted(alice, 1n, 0), granted(bob, 2n, 10), late];
     expect(broken(held("release", alice, 1n, 5), ...history)).toEqual([]);
     expect(broken({ ...held("release", alice, 1n, 5), outcome: "refused" }, ...history)).toContain("I6");
   });
-  test("I5 and I6 are not judged over a restore", () => {
+  test("I5 and I6 do not apply across a restore", () => {
     const history = [granted(alice, 1n, 0), granted(bob, 2n, 10), restored(15), held("renew", alice, 1n, 20)];
     expect(broken(...history)).toEqual([]);
   });
-  test("I6: a Lease that is lost to nobody without a word", () => {
+  test("I6: detects a Lease cleared without a release or force-release", () => {
     expect(broken(commit(bob, 2n, 0), commit(undefined, 2n, 5))).toEqual(["I6"]);
     expect(broken(commit(bob, 2n, 0), held("release", alice, 1n, 2), commit(undefined, 2n, 5))).toEqual([
       "I6",
     ]);
     expect(broken(commit(bob, 2n, 0), forced(2), commit(undefined, 2n, 5))).toEqual([]);
   });
-  test("a Lease that is taken before its time", () => {
+  test("detects a takeover before expiry", () => {
     expect(broken(commit(alice, 1n, 0), commit(bob, 2n, 4_000))).toEqual(["expiry"]);
     expect(broken(commit(alice, 1n, 0), commit(bob, 2n, 5_000))).toEqual([]);
   });
-  test("a renewal begins the time anew", () => {
+  test("measures expiry from the last renewal", () => {
     expect(broken(commit(alice, 1n, 0), commit(alice, 1n, 3_000), commit(bob, 2n, 6_000))).toEqual([
       "expiry",
     ]);
   });
-  test("I7: a wait in a calm that sees nothing", () => {
+  test("I7: detects a wait without progress during a fault-free period", () => {
     const wait = { kind: "wait", resource, attempt: bob, start: 0, end: 9_000 } as const;
     const calm = { kind: "calm", resource, start: 0, end: 20_000, boundMs: 6_000 } as const;
     expect(broken(commit(alice, 1n, 0), wait, calm)).toEqual(["I7"]);
@@ -263,9 +263,9 @@ describe("ownership", () => {
   });
 });
 
-describe("a write that meets the number that it was made for, given again after a restore", () => {
+describe("a delayed write that matches a resourceVersion reused after a restore", () => {
   const numbered = (version: number, event: CommitEvent): CommitEvent => ({ ...event, version });
-  /** Version 7 is one thing before the restore and another one after it; then somebody writes over it. */
+  /** Version 7 has different content before and after the restore, and is then overwritten. */
   const story = (before: CommitEvent, after: CommitEvent, late: CommitEvent) => [
     numbered(7, before),
     restored(9_000),
@@ -276,27 +276,27 @@ describe("a write that meets the number that it was made for, given again after 
   const bobs = commit(bob, 5n, 9_100);
   const taken = commit(alice, 6n, 9_200);
 
-  test("took from nobody what it seems to take from its holder", () => {
+  test("is not an early takeover if it was based on a free Lease", () => {
     expect(broken(...story(free, bobs, taken))).toEqual([]);
     expect(broken(restored(50), bobs, taken)).toEqual(["expiry"]);
   });
-  test("is not excused by another number, by another Lease, or by what it could not be made from either", () => {
+  test("is a violation if the version or UID differs, or it was also invalid before the restore", () => {
     expect(broken(numbered(6, free), ...story(bobs, bobs, taken).slice(1))).toEqual(["expiry"]);
     expect(broken(...story(commit(undefined, 5n, 100, { uid: "other" }), bobs, taken))).toEqual(["expiry"]);
     const carols = (at: number) => commit("pod:c/3", 4n, at);
     expect(broken(...story(carols(5_000), bobs, taken))).toEqual(["expiry"]);
     expect(broken(...story(carols(4_000), bobs, taken))).toEqual([]);
   });
-  test("excuses nothing that comes after it", () => {
+  test("does not exempt later writes", () => {
     expect(broken(...story(free, bobs, taken), numbered(9, commit(bob, 7n, 9_300)))).toEqual(["expiry"]);
   });
-  test("I6: gave back what it had then, and only if it was asked to", () => {
+  test("I6: may clear the Lease only if the earlier holder requested a release", () => {
     const alices = commit(alice, 5n, 100);
     const back = story(alices, commit(bob, 6n, 9_100), commit(undefined, 5n, 9_200));
     expect(broken(held("release", alice, 5n, 150), ...back)).toEqual([]);
     expect(broken(...back)).toEqual(["I6"]);
   });
-  test("brings its holder back into the order; without such a number nothing does", () => {
+  test("may reinstate the earlier holder, which is otherwise an ordering violation", () => {
     const calls = [
       granted(alice, 1n, 90, 110),
       granted(bob, 2n, 9_090, 9_110),
@@ -311,12 +311,12 @@ describe("a write that meets the number that it was made for, given again after 
 });
 
 describe("order", () => {
-  test("a renewal that was answered before its grant can have begun", () => {
+  test("detects a renewal that completed before its grant started", () => {
     expect(broken(held("renew", bob, 2n, 0), granted(alice, 1n, 10), granted(bob, 2n, 5, 30))).toContain(
       "order",
     );
   });
-  test("a renewal between another's two", () => {
+  test("detects a renewal after the next holder has renewed", () => {
     const history = [
       granted(alice, 1n, 0),
       granted(bob, 2n, 2, 40),
@@ -325,11 +325,11 @@ describe("order", () => {
     ];
     expect(broken(...history)).toEqual(["order"]);
   });
-  test("a renewal after its own release", () => {
+  test("detects a renewal after the same attempt's release", () => {
     const history = [granted(alice, 1n, 0), held("release", alice, 1n, 5), held("renew", alice, 1n, 10)];
     expect(broken(...history)).toEqual(["order"]);
   });
-  test("calls that overlap have an order", () => {
+  test("accepts overlapping calls that have a valid ordering", () => {
     expect(broken(granted(alice, 1n, 0, 50), granted(bob, 2n, 0, 20), held("renew", bob, 2n, 30))).toEqual(
       [],
     );

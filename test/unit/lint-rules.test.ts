@@ -1,6 +1,6 @@
 /**
- * Each rule of oxlint.config.ts is violated once in a project of its own, and the real linter with the real configuration
- * must report it there, by that rule and no other. A linter that checks nothing is green, too.
+ * Violates each rule of oxlint.config.ts in a temporary project and checks that the real linter reports exactly that
+ * rule. Otherwise a misconfigured rule would pass silently.
  */
 import { execFile } from "node:child_process";
 import { cp, mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
@@ -16,7 +16,7 @@ interface Sample {
   name: string;
   file: string;
   source: string;
-  /** The rule that must find it; undefined where all is well. */
+  /** The expected rule; undefined for valid code. */
   rule?: string;
 }
 
@@ -44,9 +44,7 @@ const importForms = [
   ["a re-export", 'export { value } from "../kube/value.ts";\n'],
   ["a re-export of everything", 'export * from "../kube/value.ts";\n'],
   ["a deeper file", use("../kube/inner/value.ts")],
-].map(([what = "", source = ""]) =>
-  sample(`a forbidden import in the shape of ${what}`, "holder", source, imports),
-);
+].map(([what = "", source = ""]) => sample(`a forbidden import as ${what}`, "holder", source, imports));
 
 const packages = folders.flatMap((folder) => [
   ...(folder === "kube"
@@ -117,7 +115,7 @@ const clocks = ["core", "coordinator"].flatMap((folder) =>
       ["process.hrtime()", properties],
     ] as const
   ).map(([what, rule]) =>
-    sample(`src/${folder} may not touch ${what}`, folder, `export const read = () => ${what};\n`, rule),
+    sample(`src/${folder} may not use ${what}`, folder, `export const read = () => ${what};\n`, rule),
   ),
 );
 
@@ -138,7 +136,7 @@ const hiddenClocks = (
     ["all of crypto", 'import crypto from "node:crypto";\nexport const used = crypto.randomUUID;\n', imports],
     ["globalThis", "export const used = () => globalThis.Date.now();\n", properties],
   ] as const
-).map(([what, source, rule]) => sample(`not even by way of ${what}`, "coordinator", source, rule));
+).map(([what, source, rule]) => sample(`forbids access through ${what}`, "coordinator", source, rule));
 const hashing = sample(
   "src/coordinator may hash",
   "coordinator",
@@ -153,13 +151,13 @@ const promises = [
     "typescript(no-floating-promises)",
   ),
   sample(
-    "a promise taken for a condition",
+    "a promise used as a condition",
     "holder",
     "export const start = (ready: () => Promise<boolean>) => {\n  if (ready()) return 1;\n  return 2;\n};\n",
     "typescript(no-misused-promises)",
   ),
   sample(
-    "a promise that nobody waits for, as a callback",
+    "an async callback that is not awaited",
     "holder",
     "export const all = (names: string[], work: (name: string) => Promise<void>) => {\n  names.forEach(async (name) => work(name));\n};\n",
     "typescript(no-misused-promises)",
@@ -167,7 +165,7 @@ const promises = [
 ];
 const shapes = [
   sample(
-    "a switch that forgets an outcome",
+    "a non-exhaustive switch",
     "core",
     'export const text = (outcome: "granted" | "busy" | "unknown") => {\n  switch (outcome) {\n    case "granted":\n      return 1;\n    case "busy":\n      return 2;\n  }\n  return 3;\n};\n',
     "typescript(switch-exhaustiveness-check)",
@@ -199,7 +197,7 @@ const samples = [
   ...shapes,
 ];
 
-/** What the linter found, by file. */
+/** Reported rules by file. */
 const found = new Map<string, Set<string>>();
 let project = "";
 
@@ -236,7 +234,7 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => rm(project, { recursive: true, force: true }));
 
-/** What the linter found in each of these, beside what it should have found. */
+/** The rules reported for each sample. */
 const reported = (some: readonly Sample[]) =>
   some.map(({ name, file }) => ({ name, found: [...(found.get(file) ?? [])] }));
 const expected = (some: readonly Sample[]) =>
@@ -251,7 +249,7 @@ describe.each(folders)("src/%s", (folder) => {
     expect(reported(some)).toEqual(expected(some));
   });
 
-  it("may import no other folder, and no package that another folder owns", () => {
+  it("may not import other directories or their exclusive packages", () => {
     const some = row([...forbiddenImports, ...packages, ...pure], folder);
     expect(some.length).toBeGreaterThan(1);
     expect(reported(some)).toEqual(expected(some));

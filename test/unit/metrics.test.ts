@@ -1,10 +1,10 @@
-/** The numbers that operators ask for, each seen to move. Those of agents: test/unit/agent/process.test.ts. */
+/** Checks that operational metrics change as expected. Agent metrics are covered in agent/process.test.ts. */
 import type { Registry } from "prom-client";
 import { expect, test } from "vitest";
 import { caller, fakeBoundarySpec, makeWorld } from "../harness/in-memory/world.ts";
 import { makeWorld as makeControllerWorld } from "./controller/world.ts";
 
-/** Each series with its value, without the prefix that all have. */
+/** Reads each series and its value, without the `fenceline_` prefix. */
 const read = async (registry: Registry): Promise<Map<string, number>> =>
   new Map(
     [...(await registry.metrics()).matchAll(/^fenceline_(\S+) (\S+)$/gm)].map(([, series = "", value]) => [
@@ -13,7 +13,7 @@ const read = async (registry: Registry): Promise<Map<string, number>> =>
     ]),
   );
 
-test("of a resource that is handed over, runs out, and is lost", async () => {
+test("records ownership transfer, expiry and lease loss", async () => {
   const world = await makeWorld();
   await world.declare({ boundary: fakeBoundarySpec });
   const one = await world.replica("one");
@@ -28,7 +28,7 @@ test("of a resource that is handed over, runs out, and is lost", async () => {
   await one.renew(first, 1n);
   await one.release(first, 1n);
   expect(await world.within(waiting, 1_000)).toMatchObject({ outcome: "granted", token: 2n });
-  // The second one is never heard of again, until it is too late.
+  // The second holder does not renew until its lease has expired.
   await world.within(one.acquire(third, { waitMs: 60_000 }), 60_000);
   expect(await one.renew(second, 2n)).toMatchObject({ code: "lost" });
 
@@ -55,7 +55,7 @@ test("of a resource that is handed over, runs out, and is lost", async () => {
   expect(now.get("lease_age_seconds_sum")).toBe(5);
 });
 
-test("of the tokens of each resource", async () => {
+test("exports per-resource token gauges", async () => {
   const world = await makeControllerWorld();
   const process = world.start("one");
   await world.apply();

@@ -7,7 +7,7 @@ const released = readFileSync(path.join(import.meta.dirname, "../released/surfac
   .trim()
   .split("\n");
 
-test("what was released is still there: exports, commands, HTTP, resources, names, metrics, Helm values", async () => {
+test("keeps the released exports, commands, HTTP API, CRDs, names, metrics and Helm values", async () => {
   const today = new Set(await inventory());
   expect(released.length).toBeGreaterThan(1000);
   expect(released.filter((line) => !today.has(line))).toEqual([]);

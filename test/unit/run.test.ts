@@ -37,18 +37,18 @@ const report = (more: Partial<VitestReport>): VitestReport => ({
   ...more,
 });
 
-describe("counts of a level", () => {
-  it("are those of its report", () => {
+describe("test counts of a level", () => {
+  it("come from the Vitest report", () => {
     const counts = report({ numPassedTests: 7, numFailedTests: 2, numPendingTests: 1, numTodoTests: 1 });
     expect(countsOf(counts, 1)).toEqual({ passed: 7, failed: 2, skipped: 2 });
   });
 
-  it("take a file that breaks before its tests for a failure", () => {
+  it("include a file that fails before its tests run", () => {
     const testResults = [file("failed"), file("failed", "passed", "failed"), file("passed", "passed")];
     expect(countsOf(report({ numPassedTests: 2, numFailedTests: 1, testResults }), 1).failed).toBe(2);
   });
 
-  it("take a bad end for a failure, even if every test passed or there is no report", () => {
+  it("include an abnormal exit, even with no failed test or no report", () => {
     expect(countsOf(report({ numPassedTests: 3 }), 1)).toEqual({ passed: 3, failed: 1, skipped: 0 });
     expect(countsOf(undefined, null)).toEqual({ passed: 0, failed: 1, skipped: 0 });
   });
@@ -64,19 +64,19 @@ describe("the closing line and the exit code", () => {
     expect(exitCode([lint, unit], levels)).toBe(0);
   });
 
-  it("tell of failures and of what was skipped", () => {
+  it("report failed and skipped tests", () => {
     const results = [result("lint", { failed: 1 }), result("unit", { passed: 3, skipped: 2 })];
     expect(closingLine(results)).toBe("3 passed, 1 failed, 2 skipped");
     expect(exitCode(results, levels)).toBe(1);
   });
 
-  it("do not take a run without any test for a success", () => {
+  it("fail when no test ran", () => {
     expect(exitCode([lint, result("unit")], levels)).toBe(1);
     expect(exitCode([], levels)).toBe(1);
     expect(exitCode([lint], levels)).toBe(0);
   });
 
-  it("name a level that cannot run, without failing, unless on a build server", () => {
+  it("report a level that cannot run, and fail only in CI", () => {
     const e2e = result("e2e", { notRun: "pods need root" });
     expect(exitCode([unit, e2e], levels)).toBe(0);
     expect(describeResult(e2e)).toContain("not run: pods need root");
@@ -84,7 +84,7 @@ describe("the closing line and the exit code", () => {
     expect(exitCode([unit, strict(e2e)], levels)).toBe(1);
   });
 
-  it("fail for a skipped test on a build server", () => {
+  it("fail for a skipped test in CI", () => {
     expect(strict(result("unit", { passed: 1, skipped: 1 }))).toMatchObject({
       passed: 1,
       failed: 1,
@@ -93,10 +93,10 @@ describe("the closing line and the exit code", () => {
   });
 });
 
-describe("setting a machine up", () => {
+describe("machine setup", () => {
   const bystander = { asked: false, strict: false, root: false, debian: true, terminal: true };
 
-  it("happens when asked, on a build server, or as root on Debian without a terminal", () => {
+  it("runs on request, in CI, or as root on Debian without a terminal", () => {
     expect(maySetUp(bystander)).toBe(false);
     expect(maySetUp({ ...bystander, asked: true })).toBe(true);
     expect(maySetUp({ ...bystander, strict: true })).toBe(true);
@@ -105,7 +105,7 @@ describe("setting a machine up", () => {
     expect(maySetUp({ ...bystander, root: true, terminal: false, debian: false })).toBe(false);
   });
 
-  it("knows a build server by CI", () => {
+  it("detects CI from the environment", () => {
     expect([{}, { CI: "" }, { CI: "0" }, { CI: "false" }].map(isStrict)).toEqual([
       false,
       false,
@@ -115,13 +115,13 @@ describe("setting a machine up", () => {
     expect([{ CI: "true" }, { CI: "1" }, { CI: "yes" }].map(isStrict)).toEqual([true, true, true]);
   });
 
-  it("installs before the tests exactly what the levels ask for", async () => {
+  it("lists exactly the required packages in .ci/packages", async () => {
     const lines = (await readFile(join(root, ".ci/packages"), "utf8")).split("\n");
     const listed = lines.filter((line) => line !== "" && !line.startsWith("#"));
     expect(listed.toSorted()).toEqual([...allPackages()].toSorted());
   });
 
-  it("asks for what tests use only where tests are to run", async () => {
+  it("requires test-only tools only when running tests", async () => {
     vi.stubEnv("PATH", "/nonexistent");
     const lacking = async (purpose: Purpose) => (await missing(purpose)).map(({ name }) => name);
     try {
@@ -135,7 +135,7 @@ describe("setting a machine up", () => {
   });
 });
 
-/** `npm test` itself, as a person runs it, with a cluster of somebody's in the environment. */
+/** Runs `npm test` with an unrelated cluster configured in the environment. */
 const npmTest = (args: string[], more: NodeJS.ProcessEnv = {}) =>
   new Promise<{ code: number; lines: string[]; errors: string }>((resolve) => {
     const { CI: _, ...env } = process.env;
@@ -153,7 +153,7 @@ const npmTest = (args: string[], more: NodeJS.ProcessEnv = {}) =>
   });
 
 describe("npm test", () => {
-  it("runs a level, narrowed, apart from clusters in the environment, and closes with one line", async () => {
+  it("runs a filtered level, ignores inherited cluster settings and prints a summary", async () => {
     const filters = ["--filter", "unit/environment.test.ts", "--filter", "there is no such file"];
     const { code, lines } = await npmTest(["--level", "unit", ...filters]);
     expect(lines.at(-1)).toBe("1 passed, 0 failed");
@@ -167,14 +167,14 @@ describe("npm test", () => {
     expect(code).toBe(1);
   }, 30_000);
 
-  it("takes a test cluster that is half named for a failure", async () => {
+  it("fails when an external test cluster is only partly configured", async () => {
     const { code, lines } = await npmTest(["--level", "cluster"], { FENCELINE_TEST_CONTEXT: "mine" });
     expect(lines.at(-1)).toBe("0 passed, 1 failed");
     expect(lines.join("\n")).toMatch(/FENCELINE_TEST_CONTEXT is set but/);
     expect(code).toBe(1);
   }, 30_000);
 
-  it("refuses an unknown level and option in one line", async () => {
+  it("rejects an unknown level or option in one line", async () => {
     expect(await npmTest(["--level", "units"])).toMatchObject({
       code: 2,
       errors: expect.stringMatching(/^--level units: .+\n$/),

@@ -1,4 +1,4 @@
-/** One type name, one file of src: a name that two files declare stands for two things. */
+/** Type names are unique across src, so that each has one meaning. */
 import { globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";

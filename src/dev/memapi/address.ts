@@ -1,4 +1,4 @@
-/** Where a request goes, read from its path. */
+/** Parses API request paths and selectors. */
 import { type Resource, resources } from "./kinds.ts";
 import type { Stored } from "./objects.ts";
 import { ApiFailure } from "./status.ts";
@@ -6,7 +6,7 @@ import { ApiFailure } from "./status.ts";
 export interface Address {
   resource: Resource;
   namespace: string | undefined;
-  /** Undefined: the collection. */
+  /** Undefined for a collection request. */
   name: string | undefined;
   sub: string | undefined;
   query: URLSearchParams;
@@ -15,7 +15,7 @@ export interface Address {
 export const addressKey = (namespace: string | undefined, name: string): string =>
   namespace === undefined ? name : `${namespace}/${name}`;
 
-/** What a history calls a resource. */
+/** The key of a resource type in the history. */
 export const tableOf = ({ plural, apiVersion }: Resource): string => `${plural}.${apiVersion}`;
 
 const noSuchPath = () => new ApiFailure("NotFound", "the server could not find the requested resource");
@@ -48,7 +48,7 @@ const field = (text: string): Matches => {
   const [key, value] = text.split("=").filter((part) => part !== "");
   if (key === "metadata.name") return ({ metadata }) => metadata.name === value;
   if (key === "metadata.namespace") return ({ metadata }) => metadata.namespace === value;
-  // Of events alone, as in the real one.
+  // The real API server supports this field selector for Events only.
   if (key === "reportingController") return (object) => object[key] === value;
   throw new ApiFailure("BadRequest", `field label not supported: ${key}`);
 };
@@ -59,7 +59,7 @@ const terms = (text: string | null, read: (term: string) => Matches): Matches[] 
     .filter((part) => part !== "")
     .map(read);
 
-/** Which objects a list or watch shows. */
+/** Builds the object filter for a list or watch. */
 export const selector = ({ namespace, name, query }: Address): Matches => {
   const all = [...terms(query.get("labelSelector"), term), ...terms(query.get("fieldSelector"), field)];
   return (object) =>

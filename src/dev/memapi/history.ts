@@ -1,7 +1,7 @@
-/** What etcd keeps: objects by key, one revision per write, and a window of the past. */
+/** Models etcd: objects by key, one revision per write, and a bounded history. */
 import type { Stored } from "./objects.ts";
 
-/** One committed write. `before` is undefined for a new object, `now` for a removed one (which `last` shows). */
+/** A committed write. `before` is undefined on creation. On deletion `now` is undefined and `last` is the final state. */
 export interface Commit {
   revision: number;
   /** Plural and group of the resource: watches are per resource. */
@@ -23,21 +23,21 @@ type Table = Map<string, Stored>;
 
 export interface History {
   revision(): number;
-  /** Nothing at or below it can be watched from or listed at. */
+  /** The compaction revision. Earlier history cannot be watched or listed. */
   compacted(): number;
   get(resource: string, key: string): Stored | undefined;
   /** All objects of a resource in the order of their keys, now or as they were at `revision`. */
   list(resource: string, revision?: number): Stored[];
-  /** Stores what `make` says for the next revision, or removes the object. */
+  /** Stores the result of `make` at the next revision, or deletes the object. */
   commit(resource: string, key: string, make: (revision: string) => Stored, remove?: boolean): Commit;
   since(resource: string, revision: number): Commit[];
-  /** Forgets the past. */
+  /** Discards the history. */
   compact(): void;
   snapshot(): Snapshot;
   restore(snapshot: Snapshot): void;
 }
 
-/** How many commits are kept, as the watch cache and etcd's compaction do. */
+/** Number of commits retained, modeling the watch cache and etcd compaction. */
 const window = 10_000;
 
 const byKey = ([a]: [string, Stored], [b]: [string, Stored]) => (a < b ? -1 : 1);

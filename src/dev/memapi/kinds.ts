@@ -1,4 +1,4 @@
-/** The resources that the model serves, and what is special about each. */
+/** The resource types that the in-memory API server supports. */
 import { z } from "zod";
 import { parseFencedResource } from "../../api/fenced-resource.ts";
 import { parseFencedSequence } from "../../api/fenced-sequence.ts";
@@ -14,13 +14,13 @@ export interface Resource {
   kind: string;
   plural: string;
   namespaced: boolean;
-  /** A PUT of an object that is not there makes it: built-in kinds such as Lease do that, custom resources do not. */
+  /** PUT creates a missing object. True for some built-in kinds such as Lease, never for custom resources. */
   createOnUpdate: boolean;
   /** A PUT without resourceVersion overwrites. */
   unconditionalUpdate: boolean;
-  /** Status is a door of its own, and the generation counts changes of what is not status or metadata. */
+  /** Has a status subresource, and a generation that ignores status and metadata changes. */
   custom: boolean;
-  /** The object as it is stored: decoded (throws BadRequest), checked (throws Invalid), defaults filled in. */
+  /** Decodes (throws BadRequest), validates (throws Invalid) and applies defaults. */
   admit(object: Stored): Stored;
 }
 
@@ -65,7 +65,7 @@ const admitLease = (object: Stored): Stored => {
   return { apiVersion, kind, metadata, spec };
 };
 
-/** What our own schema says of a custom resource; the rules in CEL are not modelled. */
+/** Validates a custom resource against its schema. CEL rules are not modeled. */
 const admitCustom =
   (parse: (value: unknown) => { spec: unknown; status?: unknown }) =>
   (object: Stored): Stored => {

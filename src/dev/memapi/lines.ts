@@ -1,9 +1,9 @@
-/** Lines of a watch: written at once, read one by one. */
+/** A buffered stream of watch lines. */
 export interface Lines extends AsyncIterable<string> {
   push(line: string): void;
-  /** In order, or as a broken connection does: what was not read yet is lost then. */
+  /** Ends the stream. With an error, unread lines are lost, as on a broken connection. */
   end(error?: Error): void;
-  /** Called once, when it ends. */
+  /** Called once when the stream ends. */
   onEnd: (() => void) | undefined;
 }
 

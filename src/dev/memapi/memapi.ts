@@ -1,9 +1,9 @@
 /**
- * An API server in memory: the rules of the real one that the protocol leans on, without its processes and its clock.
+ * An in-memory API server with the semantics that the protocol depends on.
  *
- * It stands behind {@link Transport}, so everything above it is the shipped code. Uids, names and times come from the
- * injected Random and Clock: one seed, one run. Admission policies and CEL are not modelled. One contract suite
- * (test/contract/kube-api.ts) holds it and the real API server to the same answers.
+ * It implements {@link Transport}, so callers run production code. UIDs, names and times come from the injected Random
+ * and Clock, so runs are deterministic per seed. Admission policies and CEL are not modeled. test/contract/kube-api.ts
+ * checks that it behaves like the real API server.
  */
 import { TransportError } from "../../kube/errors.ts";
 import type { HttpAnswer, HttpRequest, Transport } from "../../kube/types.ts";
@@ -16,7 +16,7 @@ import { makeReviews } from "./reviews.ts";
 import { ApiFailure, failed, json } from "./status.ts";
 import { makeWatchStreams } from "./watches.ts";
 
-/** One request as it was seen, and what it was answered: a status, or "none". */
+/** A recorded request. `code` is its response status, or "none". */
 export interface SeenRequest {
   client: string;
   verb: string;
@@ -26,10 +26,10 @@ export interface SeenRequest {
   code: string;
 }
 
-/** What can happen to one request on its way: decides whether, and when, the server serves it. */
+/** Intercepts a request and decides whether and when it is served. */
 export type Fault = (serve: () => Promise<HttpAnswer>) => Promise<HttpAnswer>;
 
-/** Which requests a fault is for; what is left out matches all. */
+/** Selects the requests that a fault applies to. Omitted fields match everything. */
 export interface Match {
   client?: string;
   verb?: string;
@@ -38,15 +38,15 @@ export interface Match {
 }
 
 export interface MemTransport extends Transport {
-  /** Nothing gets through any more, and nothing says so: requests end by their time-out, watches fall silent. */
+  /** Silently drops all traffic: requests time out and watches receive no events. */
   partition(): void;
   heal(): void;
 }
 
-/** The version whose answers these are. */
+/** The Kubernetes version that is modeled. */
 const version = { major: "1", minor: "35", gitVersion: "v1.35.4" };
 
-/** After this a request without an answer is given up by its sender. */
+/** Client-side request timeout. */
 const timeoutMs = 10_000;
 
 const matches = (match: Match, seen: SeenRequest): boolean =>
@@ -57,9 +57,9 @@ const matches = (match: Match, seen: SeenRequest): boolean =>
 
 const isNamed = (at: Address): at is NamedAddress => at.name !== undefined;
 
-const gone = () => new TransportError(true, "unreachable", "no answer in time");
+const gone = () => new TransportError(true, "unreachable", "request timed out");
 
-/** The caller stops waiting when `signal` says so; what is under way goes on without it. */
+/** Stops waiting when `signal` is aborted. The request itself continues. */
 const patiently = async (work: Promise<HttpAnswer>, signal: AbortSignal | undefined): Promise<HttpAnswer> => {
   if (signal === undefined) return work;
   const given = Promise.withResolvers<never>();
@@ -80,9 +80,9 @@ export const makeMemApi = ({
 }: {
   clock: Clock;
   random: Random;
-  /** Hears every write that changed something, before anybody else does. */
+  /** Called for every committed change, before watches are notified. */
   onCommit?: (commit: Commit) => void;
-  /** Keeps every request in `seen`: a server that runs for days had better not. */
+  /** Records every request. Disable it in a long-running server to bound memory. */
   remembers?: boolean;
 }) => {
   const history = makeHistory();
@@ -149,11 +149,11 @@ export const makeMemApi = ({
       return entry;
     };
 
-    /** Runs `served` through whatever the test planned for this request. */
+    /** Serves the request, applying any injected fault. */
     const through = async (entry: SeenRequest, served: () => Promise<HttpAnswer>, signal?: AbortSignal) => {
       if (signal?.aborted === true)
-        throw new TransportError(false, "unreachable", "given up before it was sent");
-      if (down) throw new TransportError(false, "unreachable", "nothing listens there");
+        throw new TransportError(false, "unreachable", "request aborted before it was sent");
+      if (down) throw new TransportError(false, "unreachable", "connection refused (ECONNREFUSED)");
       if (cut) {
         await clock.sleep(timeoutMs, signal).catch(() => {});
         throw gone();
@@ -197,7 +197,7 @@ export const makeMemApi = ({
     watches,
     /** Every request so far, in order. */
     seen,
-    /** How many requests there were, by `verb resource`; watching (list, watch) is left out unless `all`. */
+    /** Request counts by `verb resource`. Lists and watches are excluded unless `all` is set. */
     counts({ client, since = 0, all = false }: { client?: string; since?: number; all?: boolean } = {}) {
       const counts: Record<string, number> = {};
       for (const entry of seen.slice(since)) {
@@ -208,13 +208,13 @@ export const makeMemApi = ({
       }
       return counts;
     },
-    /** The next `times` requests that match meet `fault`. Returns what ends it early. */
+    /** Applies `fault` to the next `times` matching requests. Returns a function that removes it. */
     fault(match: Match, fault: Fault, times = 1): () => void {
       const planned = { match, fault, left: times };
       faults.add(planned);
       return () => void faults.delete(planned);
     },
-    /** Nothing listens any more, and open watches break. */
+    /** Refuses new connections and resets open watches. */
     stop() {
       down = true;
       watches.cut();
@@ -223,10 +223,10 @@ export const makeMemApi = ({
       down = false;
     },
     revision: () => history.revision(),
-    /** Nothing older than now can be watched from, or listed at. */
+    /** Makes earlier revisions unavailable to watches and lists. */
     compact: () => history.compact(),
     snapshot: (): Snapshot => history.snapshot(),
-    /** As a restore of etcd with its API servers restarted: revisions go back, watches break. */
+    /** Models an etcd restore with an API server restart: revisions roll back and watches are reset. */
     restore(snapshot: Snapshot) {
       history.restore(snapshot);
       watches.cut();

@@ -1,4 +1,4 @@
-/** Objects as the server keeps them. They are never changed in place: whoever reads one may keep it. */
+/** Stored objects. They are immutable, so readers may keep references. */
 import { z } from "zod";
 import { ApiFailure } from "./status.ts";
 
@@ -23,7 +23,7 @@ export interface Stored {
   [field: string]: unknown;
 }
 
-/** What a client sends: everything of the metadata may be missing. */
+/** An object from a request, in which all metadata is optional. */
 export interface SentObject {
   metadata: Partial<Meta> & { generateName?: string | undefined };
   [field: string]: unknown;
@@ -50,7 +50,7 @@ const metaSchema = z
 
 const record = z.record(z.string(), z.unknown());
 
-/** An object without the keys that are null or undefined, which is what leaving them out means. */
+/** Removes null and undefined fields, which the API server treats as absent. */
 export const compact = <T extends object>(value: T): { [K in keyof T]?: NonNullable<T[K]> } =>
   Object.fromEntries(Object.entries(value).filter(([, inner]) => inner !== null && inner !== undefined)) as {
     [K in keyof T]?: NonNullable<T[K]>;
@@ -65,7 +65,7 @@ export const parseBody = (body: string | undefined): Record<string, unknown> => 
   }
 };
 
-/** Reads the metadata of what a client sent, or what a patch made of it. */
+/** Decodes the metadata of a submitted or patched object. */
 export const readSent = (body: Record<string, unknown>): SentObject => {
   const metadata = metaSchema.safeParse(body["metadata"]);
   if (!metadata.success)
@@ -91,7 +91,7 @@ const labelValue = /^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$/;
 const subdomain = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/;
 const annotationsMax = 262_144;
 
-/** What is wrong with the metadata, as a 422 says it; undefined where nothing is. */
+/** Returns the 422 message for invalid metadata, or undefined if it is valid. */
 export const metaProblem = ({ name, labels = {}, annotations = {} }: Meta): string | undefined => {
   if (name.length > 253 || !subdomain.test(name))
     return `metadata.name: Invalid value: "${name}": a lowercase RFC 1123 subdomain must consist of …`;

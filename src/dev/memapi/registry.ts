@@ -33,7 +33,7 @@ export interface StoredAnswer {
   object: unknown;
 }
 
-/** What a namespace's deletion takes before its content goes: long enough to run into it. */
+/** Delay before a deleted namespace is emptied, long enough for clients to observe Terminating. */
 const sweepMs = 1_000;
 
 const groupOf = ({ apiVersion }: Resource) => apiVersion.split("/").slice(0, -1).join("");
@@ -154,7 +154,7 @@ export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps
     return change(at, before, sent, resourceVersion === undefined);
   };
 
-  /** `blind`: the version was not named, so it is the one that was just read. */
+  /** The last argument skips the resourceVersion check, for patches that specify none. */
   const change = (at: NamedAddress, before: Stored, sent: SentObject, blind = false): StoredAnswer => {
     const { resourceVersion, uid } = sent.metadata;
     if (!blind) {
@@ -175,7 +175,7 @@ export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps
     if (problem !== undefined) throw invalid(at, problem);
     if (after.metadata.deletionTimestamp !== undefined && after.metadata.finalizers === undefined)
       return { status: 200, object: commit(at, after, true) };
-    // What changes nothing commits nothing, keeps its version, and nobody hears of it.
+    // A no-op update keeps the resourceVersion and emits no watch event.
     if (isDeepStrictEqual(after, before)) return { status: 200, object: before };
     return { status: 200, object: commit(at, after) };
   };
@@ -213,7 +213,7 @@ export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps
     return { status: 200, object: terminating };
   };
 
-  /** What the namespace controller does: deletes all content, then the namespace itself. */
+  /** Models the namespace controller: deletes the contents, then the namespace. */
   const sweep = (namespace: NamedAddress) => {
     let left = 0;
     for (const resource of resources) {
@@ -269,7 +269,7 @@ const checkSent = (at: Address, { metadata }: SentObject) => {
 const withoutStatus = (resource: Resource, { status, ...rest }: SentObject): SentObject =>
   resource.custom || status === undefined ? rest : { ...rest, status };
 
-/** A write of the main resource: what is status stays, and the rest of it counts as a new generation. */
+/** Updates the main resource. A custom resource keeps its status, and a spec change increments its generation. */
 const mainOnly = (resource: Resource, before: Stored, sent: SentObject): Stored => {
   const { labels, annotations, finalizers, ownerReferences } = sent.metadata;
   const { name, namespace, uid, resourceVersion, generation, creationTimestamp, deletionTimestamp } =

@@ -1,4 +1,4 @@
-/** TokenReview and SubjectAccessReview, answered by tables. */
+/** TokenReview and SubjectAccessReview, backed by in-memory tables. */
 import { z } from "zod";
 
 export interface ReviewUser {
@@ -6,7 +6,7 @@ export interface ReviewUser {
   uid: string;
   groups?: string[];
   extra?: Record<string, string[]>;
-  /** What the bearer is for; the audience of this project where it is left out. */
+  /** The bearer token's audiences. Default: `fenceline`. */
   audiences?: string[];
 }
 
@@ -15,7 +15,7 @@ const tokenSpec = z.object({
 });
 const accessSpec = z.object({
   spec: z.object({
-    /** Left out of a SelfSubjectAccessReview. */
+    /** Absent in a SelfSubjectAccessReview. */
     user: z.string().default("self"),
     resourceAttributes: z.object({
       verb: z.string(),
@@ -30,10 +30,10 @@ export const makeReviews = () => {
   const rights = new Set<string>();
 
   return {
-    /** From now on `bearer` proves `user`. */
+    /** Registers a bearer token for `user`. */
     login: (bearer: string, user: ReviewUser) => void users.set(bearer, user),
     logout: (bearer: string) => void users.delete(bearer),
-    /** `username` may do `verb` on `namespace/name` of our resources, or on `*`. */
+    /** Permits `verb` on the Fenceline object `namespace/name`, or on `*`. */
     allow: (username: string, verb: string, on: string) => void rights.add(`${username} ${verb} ${on}`),
     forbid: (username: string, verb: string, on: string) => void rights.delete(`${username} ${verb} ${on}`),
 

@@ -1,4 +1,4 @@
-/** Answers of the API server that are not an object: `Status` bodies with the reasons that clients switch on. */
+/** API server error responses: `Status` bodies with machine-readable reasons. */
 import type { HttpAnswer } from "../../kube/types.ts";
 
 const codes = {
@@ -21,12 +21,12 @@ const codes = {
 export type Reason = keyof typeof codes;
 
 export interface StatusExtras {
-  /** Seconds, as header and in the details. */
+  /** Sent in both the Retry-After header and the details. */
   retryAfterSeconds?: number;
   causes?: { reason: string; message?: string }[];
 }
 
-/** Thrown by whatever serves a request: it was not carried out. */
+/** Thrown by a handler to reject a request without applying it. */
 export class ApiFailure extends Error {
   readonly reason: Reason;
   readonly extras: StatusExtras;
@@ -55,7 +55,7 @@ export const json = (status: number, body: unknown, headers: Record<string, stri
   body: JSON.stringify(body),
 });
 
-/** An answer that carries out nothing. */
+/** Builds an error response. */
 export const failed = (reason: Reason, message: string = reason, extras: StatusExtras = {}): HttpAnswer =>
   json(
     codes[reason],

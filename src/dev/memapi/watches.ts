@@ -1,4 +1,4 @@
-/** Lists and watches: pages of one moment, events in order, bookmarks, and what became too old. */
+/** Lists and watches: consistent pagination, ordered events, bookmarks and expired revisions. */
 import type { Clock, Random } from "../../runtime/clock.ts";
 import type { WatchAnswer } from "../../kube/types.ts";
 import { TransportError } from "../../kube/errors.ts";
@@ -12,10 +12,10 @@ interface OpenWatch {
   client: string;
   table: string;
   shows: (object: Stored) => boolean;
-  /** Only what is newer is sent: after a restore this may be ahead of all that there is. */
+  /** Only later revisions are sent. After a restore this may exceed the current revision. */
   from: number;
   lines: Lines;
-  /** The connection is dead and nobody knows. */
+  /** The connection is half-open and silently drops events. */
   deaf: boolean;
 }
 
@@ -48,7 +48,7 @@ export const makeWatchStreams = ({
 }) => {
   const open = new Set<OpenWatch>();
 
-  /** One text per event, however many hear it. */
+  /** Caches the serialized event across watchers. */
   let last: { object: unknown; type: string; line: string } | undefined;
   const send = (watch: OpenWatch, { type, object }: { type: string; object: unknown }) => {
     if (watch.deaf) return;
@@ -58,7 +58,7 @@ export const makeWatchStreams = ({
   };
 
   const bookmark = (watch: OpenWatch, { apiVersion, kind }: { apiVersion: string; kind: string }) => {
-    // Nothing is known up to a position that the server has not reached.
+    // A watch that is ahead of the server gets no bookmark.
     if (watch.from > history.revision()) return;
     const metadata = { resourceVersion: String(history.revision()), creationTimestamp: null };
     send(watch, { type: "BOOKMARK", object: { kind, apiVersion, metadata } });
@@ -154,7 +154,7 @@ export const makeWatchStreams = ({
         if (!entry.deaf) lines.end();
       }),
     );
-    const abort = () => lines.end(new TransportError(true, "unreachable", "the watch was given up"));
+    const abort = () => lines.end(new TransportError(true, "unreachable", "the watch was aborted"));
     lines.onEnd = () => {
       open.delete(entry);
       for (const cancel of timers.values()) cancel();
@@ -180,16 +180,16 @@ export const makeWatchStreams = ({
     },
     /** Open watches, of one client or of all. */
     count: (client?: string) => of(client).length,
-    /** Ends them as a broken connection does. */
+    /** Resets the watch connections. */
     cut(client?: string) {
       for (const entry of of(client))
         entry.lines.end(new TransportError(true, "unreachable", "connection reset"));
     },
-    /** They go on without a word, as a half-open connection does. `plural`: those of one resource alone. */
+    /** Makes watch connections half-open, optionally only for the resource `plural`. */
     silence(client?: string, plural = "") {
       for (const entry of of(client)) entry.deaf ||= entry.table.startsWith(plural);
     },
-    /** What no honest server says, or an ERROR event. */
+    /** Injects an arbitrary event, such as a malformed one or an ERROR. */
     say(event: { type: string; object: unknown }, client?: string) {
       for (const entry of of(client)) send(entry, event);
     },

@@ -65,7 +65,7 @@ test("cronjob.yaml: one runs, and one that would overlap is skipped, or fails; b
   await lab.apply(fails);
   await kubectl("create", "job", "second", "--from=cronjob/report");
   await kubectl("wait", "job/second", "--for=condition=Complete", "--timeout=90s");
-  expect(await logs("job/second", "report")).toMatch(/^fenceline: this turn is skipped: .*long-.*\n$/);
+  expect(await logs("job/second", "report")).toMatch(/^fenceline: this run is skipped: .*long-.*\n$/);
   await expect.poll(() => logs("job/fails", "fenceline-gate"), slowly).toMatch(/long-/);
 });
 

@@ -14,7 +14,7 @@ afterEach(async () => {
   await coordinator[Symbol.asyncDispose]();
 });
 
-/** Keeps a list of what the process loads, and writes it down when asked. */
+/** A preload script that records loaded modules and writes the list on SIGUSR2. */
 const witness = (file: string): string => `
 import { registerHooks } from "node:module";
 const { writeFileSync } = process.getBuiltinModule("node:fs");
@@ -23,7 +23,7 @@ registerHooks({ load(url, context, next) { urls.push(url); return next(url, cont
 process.on("SIGUSR2", () => writeFileSync(${JSON.stringify(file)}, JSON.stringify({ urls, own: process.moduleLoadList })));
 `;
 
-it("the agent process loads its own few modules, no library, and nothing that speaks to Kubernetes or a database", async () => {
+it("the agent loads no third-party, Kubernetes or database modules", async () => {
   const list = join(coordinator.folder, "loaded.json");
   const script = join(coordinator.folder, "witness.mjs");
   await writeFile(script, witness(list));
@@ -48,6 +48,6 @@ it("the agent process loads its own few modules, no library, and nothing that sp
   expect([...new Set(folders)].toSorted()).toEqual(["", "agent", "api", "core", "holder", "runtime"]);
   const api = files.filter((url) => url.includes("/src/api/")).map((url) => url.split("/").at(-1));
   expect(new Set(api)).toEqual(new Set(["agent-config.ts", "headers.ts", "problem-codes.ts"]));
-  // What an `import` of Node's own modules brings along: a fetch client, promises of files, a command line editor.
+  // Importing Node built-ins can pull in these large modules as a side effect.
   expect(own.filter((name) => /undici|webcrypto|fs\/promises|readline/.test(name))).toEqual([]);
 }, 30_000);

@@ -33,7 +33,7 @@ const killed = async (run: AgentProcess): Promise<void> => {
   await run.ended;
 };
 
-/** Every term is over soon. */
+/** Makes the coordinator grant short leases. */
 const brief = (): void => {
   coordinator.on["acquire"] = () => granted("42", shortMs);
   coordinator.on["renew"] = () => ok(shortMs);
@@ -41,7 +41,7 @@ const brief = (): void => {
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Longer than the right of {@link brief} lasts. */
+/** Waits until a short lease has expired. */
 const pastTheDeadline = () => sleep(2600);
 
 /** Sends a request on a new connection, without waiting; resolves with the first bytes that come back. */
@@ -63,7 +63,7 @@ const attempts = (): unknown[] => [
 ];
 
 describe("the agent process", { timeout }, () => {
-  it("acquires, shows token and state in files and over HTTP, renews, and gives back on SIGTERM", async () => {
+  it("acquires, exposes token and state in files and over HTTP, renews, and releases on SIGTERM", async () => {
     coordinator.on["acquire"] = () => granted("42", { openEffects: 2 });
     const run = await agent({ env: { FENCELINE_LABEL: "import-7" } });
     expect(await run.in("held")).toMatchObject({
@@ -81,7 +81,7 @@ describe("the agent process", { timeout }, () => {
     expect(run.log()).toMatch(/"openEffects":2.*"granted"/);
     await expect.poll(() => run.probe("/startupz")).toBe(200);
     expect(await run.probe("/livez")).toBe(200);
-    // Now and then in doubt, where a renewal was slow.
+    // Poll, because a slow renewal briefly makes the state `uncertain`.
     await expect
       .poll(() => run.metrics())
       .toEqual({
@@ -105,18 +105,18 @@ describe("the agent process", { timeout }, () => {
     expect(coordinator.calls.at(-1)).toMatchObject({ verb: "release", body: { token: "42" } });
     expect(await run.file("orders/state")).toBe("released");
     expect(await run.file("orders/token")).toBeUndefined();
-    // Nothing half written is left behind.
+    // No temporary files remain.
     expect((await readdir(join(podFolder, "app/orders"))).toSorted()).toEqual(["holding.json", "state"]);
   });
 
-  it("shows 2^63-1 as it is", async () => {
+  it("exposes token 2^63-1 without losing precision", async () => {
     coordinator.on["acquire"] = () => granted("9223372036854775807");
     const run = await agent();
     expect(await run.in("held")).toMatchObject({ token: "9223372036854775807" });
     await expect.poll(() => run.file("orders/token")).toBe("9223372036854775807");
   });
 
-  it("says in one line what it cannot begin with", async () => {
+  it("reports startup errors in one line", async () => {
     await expect(agent({ env: { FENCELINE_WAIT: "Sometimes" } })).rejects.toThrow(
       /ended: fenceline agent: FENCELINE_WAIT=Sometimes: give Block, Fail, Start, Skip\n/,
     );
@@ -135,7 +135,7 @@ describe("the agent process", { timeout }, () => {
     await writeFile(join(coordinator.folder, "new"), "another-bearer");
     await rename(join(coordinator.folder, "new"), coordinator.tokenFile);
     await expect.poll(() => coordinator.calls.at(-1)?.bearer, { timeout: 10_000 }).toBe("another-bearer");
-    // A CA that does not know the server: no renewal gets through until it is put right.
+    // Renewals fail with the wrong CA until the file is restored.
     const ca = await readFile(coordinator.caFile, "utf8");
     const other = await startCoordinator();
     await writeFile(coordinator.caFile, await readFile(other.caFile, "utf8"));
@@ -146,8 +146,8 @@ describe("the agent process", { timeout }, () => {
   });
 });
 
-describe("a right that is lost", { timeout }, () => {
-  it("hanging renewals: uncertain, then lost by the deadline; the token goes, the liveness probe fails", async () => {
+describe("lease loss", { timeout }, () => {
+  it("hanging renewals lead to uncertain, then lost, removing the token and failing liveness", async () => {
     brief();
     coordinator.on["renew"] = () => "never";
     const run = await agent();
@@ -176,21 +176,21 @@ describe("a right that is lost", { timeout }, () => {
       code: "lost",
       reason: "deadline",
     });
-    // Once and for good: nothing is asked for any more.
+    // The loss is final: the agent does not reacquire.
     const { length } = coordinator.calls;
     coordinator.on["renew"] = () => ok(shortMs);
     await sleep(700);
     expect(coordinator.calls.filter(({ verb }) => verb !== "renew")).toHaveLength(1);
     expect(coordinator.calls.length).toBeLessThanOrEqual(length + 1);
     expect((await run.get("/v1/holdings/orders")).body["state"]).toBe("lost");
-    // It may still be the Lease's: given back when the app has ended.
+    // The Lease may still name this holder, so the agent releases it on shutdown.
     run.child.kill("SIGTERM");
     expect(await run.ended).toBe(0);
     expect(coordinator.calls.at(-1)).toMatchObject({ verb: "release", body: { token: "42" } });
   });
 
   it.each(["superseded", "forced", "deleted"] as const)(
-    "is lost where the coordinator says so: %s",
+    "accepts a loss reported by the coordinator: %s",
     async (reason) => {
       const run = await agent();
       await run.in("held");
@@ -203,7 +203,7 @@ describe("a right that is lost", { timeout }, () => {
     },
   );
 
-  it("a process that was stopped beyond its lease first answers that it lost", async () => {
+  it("reports the loss in its first response after being paused past the deadline", async () => {
     brief();
     const run = await agent();
     await run.in("held");
@@ -227,7 +227,7 @@ describe("a right that is lost", { timeout }, () => {
     await expect.poll(() => run.file("orders/token")).toBeUndefined();
   });
 
-  it("so does one whose event loop was blocked", async () => {
+  it("reports the loss in its first response after its event loop was blocked", async () => {
     brief();
     const blocker = join(coordinator.folder, "blocker.mjs");
     await writeFile(
@@ -245,7 +245,7 @@ describe("a right that is lost", { timeout }, () => {
     expect(await holding.first).toContain('"reason":"deadline"');
   });
 
-  it("a short freeze loses nothing, and the token stays", async () => {
+  it("keeps the lease and token across a short pause", async () => {
     const run = await agent();
     await run.in("held");
     run.child.kill("SIGSTOP");
@@ -256,7 +256,7 @@ describe("a right that is lost", { timeout }, () => {
     expect(run.log()).not.toContain("lost");
   });
 
-  it("a container that starts again begins a new attempt; its first start, and that of others, does not", async () => {
+  it("starts a new attempt on a container restart but not on a first start", async () => {
     const run = await agent();
     await run.in("held");
     expect(await run.probe("/started/app")).toBe(200);
@@ -273,7 +273,7 @@ describe("a right that is lost", { timeout }, () => {
     expect(attempts()).toHaveLength(2);
   });
 
-  it("forgets the oldest names of containers: whoever makes up ever new ones does not fill its memory", async () => {
+  it("evicts the oldest container names to bound memory", async () => {
     const run = await agent();
     await run.in("held");
     await run.probe("/started/app");
@@ -289,8 +289,8 @@ describe("a right that is lost", { timeout }, () => {
   });
 });
 
-describe("an agent that starts again beside a running app", { timeout }, () => {
-  it("within the deadline: renews the same attempt and token, and acquires nothing", async () => {
+describe("an agent restart while the application runs", { timeout }, () => {
+  it("renews the same attempt and token if the deadline has not passed", async () => {
     const first = await agent();
     await first.in("held");
     await expect.poll(() => first.probe("/startupz")).toBe(200);
@@ -306,7 +306,7 @@ describe("an agent that starts again beside a running app", { timeout }, () => {
     await expect.poll(() => second.probe("/startupz")).toBe(200);
   });
 
-  it("past the deadline: lost in its first answer, and no new token by itself, nor after one more crash", async () => {
+  it("reports a loss after the deadline and does not reacquire, even after another crash", async () => {
     brief();
     const first = await agent();
     await first.in("held");
@@ -331,7 +331,7 @@ describe("an agent that starts again beside a running app", { timeout }, () => {
     expect(coordinator.calls.find(({ verb }) => verb === "release")).toMatchObject({ body: { token: "42" } });
   });
 
-  it("after another boot of the machine: lost, whatever the clocks say", async () => {
+  it("reports a loss after a node reboot regardless of the clocks", async () => {
     const first = await agent();
     await first.in("held");
     await expect.poll(() => first.probe("/startupz")).toBe(200);
@@ -345,7 +345,7 @@ describe("an agent that starts again beside a running app", { timeout }, () => {
     expect(coordinator.count("acquire")).toBe(1);
   });
 
-  it("killed before it was granted anything: the same attempt again", async () => {
+  it("reuses the attempt ID if killed before the grant", async () => {
     coordinator.on["acquire"] = () => "never";
     const first = await agent();
     await expect.poll(() => coordinator.count("acquire")).toBe(1);
@@ -357,8 +357,8 @@ describe("an agent that starts again beside a running app", { timeout }, () => {
     expect(attempts()).toHaveLength(1);
   });
 
-  it("killed at any moment: never an empty or half token file, and no hold is left behind", async () => {
-    // However long a start takes, it comes within the term.
+  it("leaves no partial token file or leaked lease when killed at any time", async () => {
+    // The lease must outlast even a slow restart.
     const term = { leaseDurationMs: 600_000, renewAfterMs: 300 };
     coordinator.on["acquire"] = () => granted("42", term);
     coordinator.on["renew"] = () => ok(term);
@@ -375,11 +375,11 @@ describe("an agent that starts again beside a running app", { timeout }, () => {
     await last.ended;
     expect(attempts()).toHaveLength(1);
     expect(coordinator.count("release")).toBe(1);
-    // Six processes, one after the other.
+    // Allows for six sequential agent starts.
   }, 90_000);
 });
 
-it("whoever keeps connections to the probes' port open keeps no kubelet out", { timeout }, async () => {
+it("idle connections to the probe port do not block the kubelet", { timeout }, async () => {
   const run = await agent();
   await run.in("held");
   const idle = Array.from({ length: 200 }, () => connect(run.probePort, "127.0.0.1").on("error", () => {}));
@@ -389,8 +389,8 @@ it("whoever keeps connections to the probes' port open keeps no kubelet out", { 
   for (const socket of idle) socket.destroy();
 });
 
-describe("what an app may say and ask", { timeout }, () => {
-  it("its work is over: given back once, shown as released, also by the next agent", async () => {
+describe("the local API", { timeout }, () => {
+  it("releases once and still reports released after an agent restart", async () => {
     const run = await agent();
     await run.in("held");
     const path = "/v1/holdings/orders/release";
@@ -411,7 +411,7 @@ describe("what an app may say and ask", { timeout }, () => {
     expect(coordinator.count("acquire")).toBe(1);
   });
 
-  it("an end that nobody knows is reported as such, and may be asked for again", async () => {
+  it("reports an unknown release outcome and allows a retry", async () => {
     const run = await agent();
     await run.in("held");
     coordinator.on["release"] = () => refusal("store_unavailable");
@@ -421,7 +421,7 @@ describe("what an app may say and ask", { timeout }, () => {
     expect(await run.post(path)).toMatchObject({ status: 200, body: { released: true } });
   });
 
-  it("each change of state comes as an event", async () => {
+  it("streams each state change as an event", async () => {
     brief();
     const run = await agent();
     await run.in("held");
@@ -440,7 +440,7 @@ describe("what an app may say and ask", { timeout }, () => {
     socket.destroy();
   });
 
-  it("answers what it does not know as a problem", async () => {
+  it("returns 404 for unknown resources and paths", async () => {
     const run = await agent();
     expect(await run.get("/v1/holdings/stock")).toMatchObject({
       status: 404,

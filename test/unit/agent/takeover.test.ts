@@ -1,4 +1,4 @@
-/** Agents of two pods at one FencedTask, and the coordinator as it ships, over an API server in memory. */
+/** Two agents contend for one FencedTask, against the production coordinator and an in-memory API server. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** Its other fields have defaults. */
+/** Creates a task with default settings. */
 const declare = (name: string, spec = {}) =>
   dev.client.create(fencedTaskKind, {
     metadata: { namespace: "shop", name },
@@ -53,14 +53,14 @@ const statusOf = async (name: string) => {
 
 const here = "/v1/holdings/orders";
 
-it("one that was taken over from can say nothing more of the task; the next one goes on from its checkpoint", {
+it("rejects updates from a superseded attempt and resumes the next one from its checkpoint", {
   timeout: 60_000,
 }, async () => {
   await declare("import");
   const old = await attempt("import", "import-1");
   expect(await old.probe("/startupz")).toBe(200);
   expect((await old.get(`${here}/resume`)).status).toBe(204);
-  // As long as one may be, and JSON makes two of each.
+  // The maximum size, which JSON escaping doubles.
   const value = "\n".repeat(16_384);
   expect(await old.post(`${here}/checkpoint`, { sequence: 1, value })).toMatchObject({ status: 200 });
 
@@ -71,7 +71,7 @@ it("one that was taken over from can say nothing more of the task; the next one 
   expect(await next.probe("/startupz")).toBe(200);
   expect((await next.get(`${here}/resume`)).body).toEqual({ sequence: 1, value });
 
-  // It still believes that it holds.
+  // The old agent has not detected the loss.
   expect((await old.get(here)).body).toMatchObject({ state: "held" });
   const late = await Promise.all([
     old.post(`${here}/checkpoint`, { sequence: 2, value: "late" }),
@@ -86,7 +86,7 @@ it("one that was taken over from can say nothing more of the task; the next one 
   expect(await statusOf("import")).toMatchObject({ state: "Succeeded", checkpoint: { sequence: "1" } });
 });
 
-it("a task that has ended is not begun again by a pod of its own: the gate says so, and fails it", {
+it("the gate fails a late pod of a finished task", {
   timeout: 60_000,
 }, async () => {
   await declare("once", { jobTemplate: {} });
@@ -98,6 +98,6 @@ it("a task that has ended is not begun again by a pod of its own: the gate says 
   const second = await attempt("once", "once-2");
   const gate = fenceline(["agent", "gate"], { FENCELINE_LOCAL_PORT: `${second.localPort}` });
   expect(await gate.ended).toBe(1);
-  expect(gate.stderr()).toMatch(/^fenceline: task shop\/once: refused \(task_ended\): .* has ended/);
+  expect(gate.stderr()).toMatch(/^fenceline: task shop\/once: rejected \(task_ended\): .* has ended/);
   await second.in("released");
 });

@@ -34,7 +34,7 @@ const agent = (env: Record<string, string> = {}): Promise<AgentProcess> =>
 const said = () => coordinator.calls.filter(({ resource }) => resource === "shop/import");
 
 describe("an attempt at a task", { timeout }, () => {
-  it("is begun under its token before the app may start, which finds the last checkpoint", async () => {
+  it("registers under its token and provides the last checkpoint before the application starts", async () => {
     const answer = Promise.withResolvers<void>();
     coordinator.on["begin"] = async () => {
       await answer.promise;
@@ -55,20 +55,20 @@ describe("an attempt at a task", { timeout }, () => {
     expect((await run.get(`${here}/resume`)).body).toEqual({ sequence: 7, value: "row 7\n" });
   });
 
-  it("that is refused: the app never starts, the right is given back, and the pod fails with the reason", async () => {
+  it("releases the lease and fails the pod with the reason if rejected", async () => {
     coordinator.on["begin"] = () => refusal("task_ended");
     const run = await agent();
     const gate = fenceline(["agent", "gate"], { FENCELINE_LOCAL_PORT: `${run.localPort}` });
     expect(await gate.ended).toBe(1);
     expect(gate.stderr()).toBe(
-      "fenceline: task shop/import: refused (task_ended): task_ended, says the test\n",
+      "fenceline: task shop/import: rejected (task_ended): task_ended, says the test\n",
     );
     await expect.poll(() => coordinator.count("release")).toBe(1);
-    expect(run.log().match(/"the app does not start"/g)).toHaveLength(1);
+    expect(run.log().match(/"cannot start the application"/g)).toHaveLength(1);
     expect(await run.file("orders/token")).toBeUndefined();
   });
 
-  it("whose right is lost before the task has answered: begun anew, under the next token", async () => {
+  it("registers again under a new token if the lease is lost during registration", async () => {
     coordinator.on["acquire"] = () => granted(coordinator.count("acquire") === 1 ? "42" : "43", shortMs);
     coordinator.on["renew"] = ({ body }) =>
       body["token"] === "42" ? refusal("lost", { reason: "superseded" }) : ok(shortMs);
@@ -81,7 +81,7 @@ describe("an attempt at a task", { timeout }, () => {
   });
 });
 
-it("an attempt that lost its resource: its agent says so by its exit code, whatever the app ends with", {
+it("the agent exits 122 if a task attempt lost its lease", {
   timeout,
 }, async () => {
   const run = await agent();
@@ -92,10 +92,10 @@ it("an attempt that lost its resource: its agent says so by its exit code, whate
   expect(await run.ended).toBe(122);
 });
 
-describe("what the app says of its task", { timeout }, () => {
+describe("task updates from the application", { timeout }, () => {
   const largest = "\u0001".repeat(16_384);
 
-  it("goes to the coordinator under its token, and the next agent beside the same app knows it", async () => {
+  it("are forwarded with the token and survive an agent restart", async () => {
     const run = await agent();
     await run.probe("/startupz");
     const checkpoint = { sequence: 1, value: largest };
@@ -120,7 +120,7 @@ describe("what the app says of its task", { timeout }, () => {
     ]);
   });
 
-  it("is kept when the pod ends, also what waited for its turn, and before the right is given back", async () => {
+  it("are flushed on shutdown before the lease is released", async () => {
     const run = await agent();
     await run.probe("/startupz");
     const say = (sequence: number, value = "") => run.post(`${here}/checkpoint`, { sequence, value });
@@ -135,7 +135,7 @@ describe("what the app says of its task", { timeout }, () => {
     expect(last).toMatchObject([{ verb: "checkpoint", body: { sequence: 2 } }, { verb: "release" }]);
   });
 
-  it("is refused where the coordinator refuses it, by its code", async () => {
+  it("return the coordinator's rejection code", async () => {
     const run = await agent();
     await run.probe("/startupz");
     coordinator.on["checkpoint"] = () => refusal("stale_fencing_token");
@@ -149,7 +149,7 @@ describe("what the app says of its task", { timeout }, () => {
     });
   });
 
-  it("is refused where it cannot be meant, and nobody is told", async () => {
+  it("are rejected locally if invalid", async () => {
     const run = await agent();
     await run.probe("/startupz");
     const wrong: [string, unknown][] = [
@@ -166,12 +166,12 @@ describe("what the app says of its task", { timeout }, () => {
     for (const [verb, body] of wrong)
       expect(await run.post(`${here}/${verb}`, body)).toMatchObject({
         status: 400,
-        body: { code: "invalid_request", detail: expect.stringMatching(/^give \{/) },
+        body: { code: "invalid_request", detail: expect.stringMatching(/^expected \{/) },
       });
     expect(said().map(({ verb }) => verb)).toEqual(["begin"]);
   });
 
-  it("has nobody to go to where the pod is no attempt at a task", async () => {
+  it("return unknown_task in a pod without a task", async () => {
     const run = await agent({ FENCELINE_TASK: "" });
     await run.in("held");
     expect(await run.get(`${here}/resume`)).toMatchObject({ status: 404, body: { code: "unknown_task" } });

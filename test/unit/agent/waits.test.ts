@@ -25,14 +25,14 @@ afterEach(async () => {
 const agent = (env: Record<string, string>, more: Partial<AgentOptions> = {}) =>
   startAgent({ ...coordinator, folder: join(coordinator.folder, "pod"), ...more, env });
 
-/** `fenceline agent gate` beside `run`: its exit code and last words. */
+/** Runs `fenceline agent gate` against the agent and returns its exit code and stderr. */
 const gate = async (run: AgentProcess): Promise<{ code: unknown; words: string }> => {
   const own = fenceline(["agent", "gate"], { FENCELINE_LOCAL_PORT: `${run.localPort}` });
   const code = await own.ended;
   return { code, words: own.stderr() };
 };
 
-/** The kubelet's question whether the app may start: its answer, as far as there is one. */
+/** Sends the startup probe. `status` is set when the response arrives. */
 const startOf = (run: AgentProcess): { status: number | undefined } => {
   const start: { status: number | undefined } = { status: undefined };
   run.probe("/startupz").then(
@@ -44,8 +44,8 @@ const startOf = (run: AgentProcess): { status: number | undefined } => {
 
 const busy = () => refusal("busy", { holder: "pod:1/2", retryAfterMs: 100 });
 
-describe("waiting for a right", { timeout }, () => {
-  it("Block: the app is held back until the grant, and told who holds it", async () => {
+describe("waiting for a lease", { timeout }, () => {
+  it("Block: delays the application until the grant and reports the current holder", async () => {
     coordinator.on["acquire"] = busy;
     const run = await agent({});
     await expect
@@ -71,7 +71,7 @@ describe("waiting for a right", { timeout }, () => {
     expect(await run.file("orders/token")).toBe("42");
   });
 
-  it("Block asks on where asking again may help some day: a resource that is not there yet, a credential to come", async () => {
+  it("Block: retries until a missing resource exists", async () => {
     coordinator.on["acquire"] = () => refusal("unknown_resource");
     const run = await agent({});
     await expect.poll(() => coordinator.count("acquire"), { timeout: 10_000 }).toBeGreaterThan(2);
@@ -84,7 +84,7 @@ describe("waiting for a right", { timeout }, () => {
     await run.in("held");
   });
 
-  it("Fail: busy ends the wait; the gate says so and fails, and the next one asks anew", async () => {
+  it("Fail: the gate fails on a busy resource and a restarted gate retries", async () => {
     coordinator.on["acquire"] = busy;
     const run = await agent({ FENCELINE_WAIT: "Fail" });
     const { code, words } = await gate(run);
@@ -100,18 +100,18 @@ describe("waiting for a right", { timeout }, () => {
     expect(await run.file("orders/token")).toBe("42");
   });
 
-  it("Skip: busy lets the containers go on, which find word that the turn is skipped; so does the next agent", async () => {
+  it("Skip: writes the skip marker for a busy resource and keeps it across an agent restart", async () => {
     coordinator.on["acquire"] = busy;
     const run = await agent({ FENCELINE_WAIT: "Skip" });
     expect(await gate(run)).toEqual({ code: 0, words: "" });
     expect(await run.probe("/startupz")).toBe(200);
     expect(await run.probe("/livez")).toBe(200);
-    const note = "fenceline: this turn is skipped: shop/orders: busy: busy, says the test\n";
+    const note = "fenceline: this run is skipped: shop/orders: busy: busy, says the test\n";
     expect(await run.file("pod_skipped")).toBe(note);
     expect(await run.file("orders/token")).toBeUndefined();
     run.child.kill("SIGKILL");
     await run.ended;
-    // Another container may have ended already: the turn stays skipped.
+    // The run stays skipped, because another container may already have exited.
     coordinator.on["acquire"] = () => granted("42");
     const next = await agent({ FENCELINE_WAIT: "Skip" });
     expect(await gate(next)).toEqual({ code: 0, words: "" });
@@ -119,11 +119,11 @@ describe("waiting for a right", { timeout }, () => {
     expect(coordinator.count("acquire")).toBe(1);
   });
 
-  it("Skip: what is free is taken, and what is refused for another reason fails the pod", async () => {
+  it("Skip: acquires a free resource, and fails the pod after a loss or another error", async () => {
     const run = await agent({ FENCELINE_WAIT: "Skip" });
     expect(await gate(run)).toMatchObject({ code: 0 });
     expect(await run.file("orders/token")).toBe("42");
-    // Begun and lost is no turn to skip.
+    // A run that started and lost its lease must not be skipped.
     await run.probe("/started/app");
     coordinator.on["renew"] = () => refusal("lost", { reason: "superseded" });
     await run.in("lost");
@@ -137,7 +137,7 @@ describe("waiting for a right", { timeout }, () => {
     expect(await gate(other)).toMatchObject({ code: 1 });
   });
 
-  it("a wait-timeout: held back until then, and failed after it; a grant that comes too late is given back", async () => {
+  it("wait-timeout: blocks startup during acquisition and the gate exits afterwards", async () => {
     const late = Promise.withResolvers<void>();
     coordinator.on["acquire"] = async ({ body }) => {
       if (body["waitMs"] === 0) return busy();
@@ -155,7 +155,7 @@ describe("waiting for a right", { timeout }, () => {
     expect([0, 3, 6]).toContain(code);
   });
 
-  it("Start: the app starts at once and watches its state", async () => {
+  it("Start: lets the application start before the grant", async () => {
     coordinator.on["acquire"] = busy;
     const run = await agent({ FENCELINE_WAIT: "Start" });
     expect(await run.probe("/startupz")).toBe(200);
@@ -164,7 +164,7 @@ describe("waiting for a right", { timeout }, () => {
     await run.in("held");
   });
 
-  it("Start with Terminate: what is lost stays lost until the container starts again", async () => {
+  it("Start with Terminate: does not reacquire until the container restarts", async () => {
     const run = await agent({ FENCELINE_WAIT: "Start" });
     await run.in("held");
     coordinator.on["renew"] = () => refusal("lost", { reason: "superseded" });
@@ -173,7 +173,7 @@ describe("waiting for a right", { timeout }, () => {
     expect(coordinator.count("acquire")).toBe(1);
   });
 
-  it("Start with Report: after a loss a new attempt begins by itself, with a higher token", async () => {
+  it("Start with Report: reacquires automatically with a higher token", async () => {
     const run = await agent({ FENCELINE_WAIT: "Start", FENCELINE_ON_LOSS: "Report" });
     await run.in("held");
     coordinator.on["acquire"] = () => granted("43");
@@ -186,14 +186,14 @@ describe("waiting for a right", { timeout }, () => {
     expect(run.log()).toContain('"msg":"lease lost"');
   });
 
-  it("SIGTERM while it waits ends it at once, with 0", async () => {
+  it("exits 0 on SIGTERM while waiting", async () => {
     coordinator.on["acquire"] = ({ body }) => (body["waitMs"] === 0 ? busy() : "never");
     const run = await agent({});
     const start = startOf(run);
     await expect.poll(() => coordinator.count("acquire")).toBe(2);
     run.child.kill("SIGTERM");
     expect(await run.ended).toBe(0);
-    // Whoever ended the agent alone has not let the app start.
+    // Stopping only the agent must not let the application start.
     expect(start.status).not.toBe(200);
   });
 });
@@ -201,7 +201,7 @@ describe("waiting for a right", { timeout }, () => {
 describe("several resources", { timeout }, () => {
   const resources = "stock,orders";
 
-  it("are asked for in the order of their names, held and renewed while waiting for the next", async () => {
+  it("are acquired in name order and renewed while waiting for the next", async () => {
     coordinator.on["acquire"] = ({ resource }) => (resource === "shop/orders" ? granted("7") : busy());
     const run = await agent({}, { resources });
     await run.in("held", "orders");
@@ -225,7 +225,7 @@ describe("several resources", { timeout }, () => {
     ).toEqual(["shop/orders", "shop/stock"]);
   });
 
-  it("are all given back when the wait ends without one", async () => {
+  it("are all released if one cannot be acquired", async () => {
     coordinator.on["acquire"] = ({ resource }) => (resource === "shop/orders" ? granted("7") : busy());
     const run = await agent({ FENCELINE_WAIT: "Fail" }, { resources });
     expect(await gate(run)).toMatchObject({ code: 3, words: expect.stringContaining("shop/stock: busy") });
@@ -235,7 +235,7 @@ describe("several resources", { timeout }, () => {
     expect(await run.file("orders/token")).toBeUndefined();
   });
 
-  it("one lost before the app was let start: all begin anew", async () => {
+  it("are all reacquired if one is lost before the application starts", async () => {
     coordinator.on["acquire"] = ({ resource }) => (resource === "shop/orders" ? granted("7") : busy());
     coordinator.on["renew"] = () => refusal("lost", { reason: "forced" });
     const run = await agent({}, { resources });
@@ -252,7 +252,7 @@ describe("several resources", { timeout }, () => {
     expect(await run.probe("/livez")).toBe(200);
   });
 
-  it("one lost afterwards: the liveness probe fails, and the container's next start begins anew with both", async () => {
+  it("fail liveness if one is lost later, and are all reacquired on container restart", async () => {
     const run = await agent({}, { resources });
     await run.in("held", "stock");
     await expect.poll(() => run.probe("/startupz")).toBe(200);
@@ -279,7 +279,7 @@ describe("several resources", { timeout }, () => {
     expect(returned).toBeLessThan(asked);
   });
 
-  it("Start with Report: the others run out before all begin anew", async () => {
+  it("Start with Report: the remaining leases expire before all are reacquired", async () => {
     coordinator.on["acquire"] = () => granted("7", shortMs);
     coordinator.on["renew"] = () => ok(shortMs);
     const run = await agent({ FENCELINE_WAIT: "Start", FENCELINE_ON_LOSS: "Report" }, { resources });

@@ -1,4 +1,4 @@
-/** What a new user sees first: `npm run demo`, with the PostgreSQL that `npm ci` brings. */
+/** Runs `npm run demo` with the PostgreSQL that `npm ci` installs. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -10,11 +10,11 @@ import { expect, it } from "vitest";
 
 const demo = path.join(import.meta.dirname, "../../../deploy/demo/demo.ts");
 
-it("ends with the refusals, the row of the newest holder, one payment, a task done once, and no file", {
+it("rejects stale writes, keeps the newest row, pays once, completes the task and cleans up", {
   timeout: 180_000,
 }, async () => {
   const folder = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
-  // PostgreSQL may run as another user, who has to come in.
+  // PostgreSQL may run as another user and needs access to the directory.
   await chmod(folder, 0o755);
   const { stdout } = await promisify(execFile)(process.execPath, [demo], {
     env: { PATH: process.env["PATH"], HOME: "/nonexistent", TMPDIR: folder },
@@ -48,7 +48,7 @@ it.each([
   ).rejects.toMatchObject({ code: 1, stdout: "", stderr: `demo: ${message}\n` });
 });
 
-/** Processes that were started with this in their environment, and are there. */
+/** Lists running processes whose environment contains `text`. */
 const leftOf = (text: string): string[] =>
   readdirSync("/proc").filter((pid) => {
     try {
@@ -58,9 +58,9 @@ const leftOf = (text: string): string[] =>
     }
   });
 
-// What a process was started with only Linux shows: elsewhere nobody could say what is left.
+// Finding leftover processes requires Linux's /proc.
 it.runIf(existsSync("/proc/self/environ")).each(["SIGINT", "SIGHUP"] as const)(
-  "stopped by %s while a worker is frozen, it ends without a word, and nothing is left",
+  "exits quietly and cleans up on %s while a worker is frozen",
   { timeout: 120_000 },
   async (signal) => {
     const folder = await mkdtemp(path.join(tmpdir(), "fenceline demo "));

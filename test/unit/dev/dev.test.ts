@@ -1,4 +1,4 @@
-/** `fenceline dev` as a process, in a folder with a space in its name. It may reach nothing but this machine. */
+/** Runs `fenceline dev` as a process, restricted to loopback, in a directory whose name contains a space. */
 import { existsSync, readdirSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
@@ -9,7 +9,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import type { DevServer } from "../../../src/runtime/dev-server.ts";
 import { endAll, fenceline, type Run, script } from "../cli/fenceline.ts";
 
-/** Ends the process with 99 where it looks for anybody else. */
+/** A preload script that exits 99 on any non-loopback lookup or connection. */
 const alone = `
 import dns from "node:dns";
 import net from "node:net";
@@ -48,7 +48,7 @@ interface Started {
   found: DevServer;
 }
 
-/** Resolves when it says that it serves. */
+/** Starts the server and waits until it is ready. */
 const start = async (...flags: string[]): Promise<Started> => {
   const run = fenceline(["dev", "-o", "json", ...flags], env);
   await expect.poll(() => run.stdout() + run.stderr(), { timeout: 60_000 }).toContain("\n");
@@ -60,7 +60,7 @@ const stop = async ({ run }: Started): Promise<void> => {
   expect(await run.ended).toBe(0);
 };
 
-/** Holds shop/orders for a moment; the token that it had. */
+/** Briefly acquires shop/orders and returns the token. */
 const tokenOf = async (...flags: string[]): Promise<number> => {
   const words = ["exec", "--resource", "shop/orders", ...flags, "--"];
   const run = fenceline([...words, "sh", "-c", "echo token=$FENCELINE_TOKEN"], env);
@@ -70,7 +70,7 @@ const tokenOf = async (...flags: string[]): Promise<number> => {
 
 const timeout = 120_000;
 
-it("is found by the commands, also by the second start, and leaves nothing", { timeout }, async () => {
+it("is discovered by CLI commands and a second instance, and cleans up on exit", { timeout }, async () => {
   const dev = await start();
   expect(dev.found.server).toMatch(/^https:\/\/127\.0\.0\.1:\d+$/);
   expect(await tokenOf()).toBe(1);
@@ -101,12 +101,12 @@ it("is found by the commands, also by the second start, and leaves nothing", { t
   expect((await start()).found).toEqual(dev.found);
   const other = fenceline(["dev", "--lease", "60"], env);
   expect(await other.ended).toBe(3);
-  expect(other.stderr()).toContain(`(process ${dev.found.pid}), without these options: end it first`);
+  expect(other.stderr()).toContain(`(process ${dev.found.pid}), without these options: stop it first`);
   await stop(dev);
   expect(readdirSync(home)).toEqual([]);
 });
 
-it("begun twice at once: one serves, and the other names it", { timeout }, async () => {
+it("starts only one server when launched twice concurrently", { timeout }, async () => {
   const both = await Promise.all([start(), start()]);
   expect(both[0]?.found).toEqual(both[1]?.found);
   const ended = both.map(({ run }) => run.ended);
@@ -117,7 +117,7 @@ it("begun twice at once: one serves, and the other names it", { timeout }, async
   expect(readdirSync(home)).toEqual([]);
 });
 
-it("interrupted while PostgreSQL starts: nothing is left of either", { timeout }, async () => {
+it("cleans up when interrupted during PostgreSQL startup", { timeout }, async () => {
   const left = () => readdirSync(tmpdir()).filter((name) => name.startsWith("fenceline-dev-postgres-"));
   const before = new Set(left());
   const run = fenceline(["dev", "--postgres"], env);
@@ -129,7 +129,7 @@ it("interrupted while PostgreSQL starts: nothing is left of either", { timeout }
   expect(readdirSync(home)).toEqual([]);
 });
 
-it("answers to localhost, also where that is IPv6 first", { timeout }, async () => {
+it("is reachable as localhost when IPv6 resolves first", { timeout }, async () => {
   const dev = await start();
   env["NODE_OPTIONS"] += " --dns-result-order=ipv6first";
   const { server, caFile, tokenFile } = dev.found;
@@ -138,7 +138,7 @@ it("answers to localhost, also where that is IPv6 first", { timeout }, async () 
   await stop(dev);
 });
 
-it("says in one line that its port is taken", { timeout }, async () => {
+it("reports a port conflict in one line", { timeout }, async () => {
   const other = createServer().listen(0, "127.0.0.1");
   await once(other, "listening");
   const { port } = other.address() as { port: number };
@@ -151,14 +151,14 @@ it("says in one line that its port is taken", { timeout }, async () => {
   other.close();
 });
 
-it("ends in order when its terminal is closed", { timeout }, async () => {
+it("shuts down cleanly on SIGHUP", { timeout }, async () => {
   const dev = await start();
   dev.run.child.kill("SIGHUP");
   expect(await dev.run.ended).toBe(0);
   expect(existsSync(path.join(home, ".fenceline"))).toBe(false);
 });
 
-it("says what is wrong with a manifest whose kind or version is another one", { timeout }, async () => {
+it("rejects a manifest with an unknown kind, version or field", { timeout }, async () => {
   const file = path.join(home, "kind.yaml");
   const said = async (manifest: string) => {
     await writeFile(file, manifest);
@@ -167,23 +167,25 @@ it("says what is wrong with a manifest whose kind or version is another one", { 
     return run.stderr();
   };
   expect(await said("{ apiVersion: fenceline.dev/v1alpha1, kind: FencedResourse }")).toContain(
-    "there is no FencedResourse in fenceline.dev/v1alpha1",
+    "unknown kind FencedResourse in fenceline.dev/v1alpha1",
   );
   expect(await said("{ apiVersion: fenceline.dev/v1, kind: FencedResource }")).toContain(
-    "there is no FencedResource in fenceline.dev/v1",
+    "unknown kind FencedResource in fenceline.dev/v1",
   );
   expect(await said("{ apiVersion: fenceline.dev/v1alpha1, kind: FencedResource, metdata: {} }")).toContain(
     "kind.yaml: unknown field metdata",
   );
 });
 
-it("says so where --keep names a folder that cannot be made", { timeout }, async () => {
+it("reports a --keep directory that cannot be created", { timeout }, async () => {
   const run = fenceline(["dev", "--keep", "/proc/fenceline"], env);
   expect(await run.ended).toBe(1);
-  expect(run.stderr()).toMatch(/^fenceline: cannot use --keep \/proc\/fenceline: .*: name another folder\n$/);
+  expect(run.stderr()).toMatch(
+    /^fenceline: cannot use --keep \/proc\/fenceline: .*: use another directory\n$/,
+  );
 });
 
-it("starts again after kill -9, and with --keep goes on where it was", { timeout }, async () => {
+it("restores --keep state after SIGKILL", { timeout }, async () => {
   const keep = path.join(home, "kept state");
   const killed = await start("--keep", keep);
   const first = await tokenOf();
@@ -194,7 +196,7 @@ it("starts again after kill -9, and with --keep goes on where it was", { timeout
   const beside = fenceline(["dev", "--keep", keep], { ...env, FENCELINE_DEV: path.join(home, "beside") });
   expect(await beside.ended).toBe(1);
   expect(beside.stderr()).toBe(
-    `fenceline: --keep ${keep} is in use by process ${second.found.pid}: end it, or name another folder\n`,
+    `fenceline: --keep ${keep} is in use by process ${second.found.pid}: stop it, or use another directory\n`,
   );
   const next = await tokenOf();
   expect(next).toBeGreaterThan(first);
@@ -206,11 +208,11 @@ it("starts again after kill -9, and with --keep goes on where it was", { timeout
   expect(readdirSync(home)).toEqual(["kept state"]);
 });
 
-it("makes what a manifest declares, and names what it leaves out", { timeout }, async () => {
+it("applies a manifest and lists the skipped kinds", { timeout }, async () => {
   const examples = path.join(import.meta.dirname, "../../../deploy/examples/two-writers.yaml");
   const run = fenceline(["dev", "-f", examples], env);
   await expect.poll(() => run.stdout() + run.stderr(), { timeout: 60_000 }).toContain("In other terminals");
-  expect(run.stdout()).toContain("left out, as there are no pods here: Role, RoleBinding, ConfigMap, Job\n");
+  expect(run.stdout()).toContain("skipped kinds that need a cluster: Role, RoleBinding, ConfigMap, Job\n");
   const got = fenceline(["get", "shop/orders", "-o", "json"], env);
   expect(await got.ended).toBe(0);
   expect(JSON.parse(got.stdout())).toMatchObject({ durationSeconds: 6 });
@@ -218,7 +220,7 @@ it("makes what a manifest declares, and names what it leaves out", { timeout }, 
   expect(await run.ended).toBe(0);
 });
 
-it("takes tasks of manifests, whose attempts are commands here", { timeout }, async () => {
+it("validates declared tasks and runs their attempts through exec", { timeout }, async () => {
   const manifest = async (spec: object) => {
     const file = path.join(home, "task.yaml");
     const metadata = { name: "nightly", namespace: "shop" };
@@ -234,7 +236,7 @@ it("takes tasks of manifests, whose attempts are commands here", { timeout }, as
   const typo = fenceline(["dev", "-f", await manifest({ resource: "orders", maxAttempt: 1 })], env);
   expect(await typo.ended).toBe(1);
   expect(typo.stderr()).toContain("FencedTask shop/nightly: unknown field spec.maxAttempt: correct its name");
-  // It cannot be changed later.
+  // spec.resource is immutable, so it must be validated on creation.
   const noName = fenceline(["dev", "-f", await manifest({ resource: "Orders" })], env);
   expect(await noName.ended).toBe(1);
   expect(noName.stderr()).toContain(
@@ -254,7 +256,7 @@ it("takes tasks of manifests, whose attempts are commands here", { timeout }, as
   );
   expect(await writer.ended).toBe(1);
   expect(writer.stderr()).toContain(
-    "shop/bare was declared without a boundary, so nothing compares its tokens",
+    "shop/bare was declared without a boundary, so its tokens are not checked",
   );
   const attempt = fenceline(
     ["exec", "--task", "shop/nightly", "--", "sh", "-c", "echo $FENCELINE_RESOURCE; exit 7"],

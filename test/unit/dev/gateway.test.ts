@@ -1,4 +1,4 @@
-/** The gateway in `fenceline dev`: before a service of the test, with the ledger in memory. */
+/** The `fenceline dev` gateway, with a test upstream and an in-memory ledger. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -22,7 +22,7 @@ afterAll(async () => {
 
 const effects = (...args: string[]) => cli(["effects", ...args], { env: { HOME: home } });
 
-test("one owner pays, the next is told what that one left, and people find out", {
+test("reports an unknown payment to the next holder and lets an operator reconcile it", {
   timeout: 120_000,
 }, async () => {
   const dev = await startDevGateway(home, upstream.url);
@@ -62,7 +62,7 @@ test("one owner pays, the next is told what that one left, and people find out",
   await dev.stop();
 });
 
-test("told to end, it first gives the answer to a payment that is on its way", {
+test("completes an in-flight payment before shutting down", {
   timeout: 60_000,
 }, async () => {
   const dev = await startDevGateway(home, upstream.url);
@@ -74,13 +74,13 @@ test("told to end, it first gives the answer to a payment that is on its way", {
   const paying = dev.pay("slow", token);
   await expect.poll(() => upstream.arrived.length).toBe(before + 1);
   dev.interrupt();
-  // Longer than connections are left open for.
+  // Longer than the connection drain timeout.
   setTimeout(answered.resolve, 3500);
   expect(await paying).toMatchObject({ status: 201, body: "done" });
   await dev.stop();
 });
 
-test("a task whose payment nobody knows the end of has not succeeded, and goes on once somebody looked", {
+test("blocks a task with an unknown payment outcome until it is reconciled", {
   timeout: 120_000,
 }, async () => {
   const dev = await startDevGateway(home, upstream.url);
@@ -120,7 +120,7 @@ or:   fenceline effects reconcile shop/orders 'POST:charges/7' --outcome rejecte
   const second = exec("echo works");
   expect(await second.ended).toBe(124);
   expect(second.stdout()).toBe("");
-  // Whoever begins it anew without a look is stopped at the next attempt.
+  // Retrying without reconciling the effect blocks the next attempt too.
   await tasks("retry", "shop/orders", "--reason", "it will be fine");
   expect(await exec("echo works").ended).toBe(124);
 

@@ -69,7 +69,7 @@ test.each([
   ["unknown field metadata.namespce", plain.replace("namespace", "namespce")],
   ["unknown field stringdata", `${secret}stringdata: {url: x}`],
   ["data.url: Invalid base64", `${secret}data: {url: "postgres://db"}`],
-  ["there is no FencedResource in v1alpha1", plain.replace("fenceline.dev/", "")],
+  ["unknown kind FencedResource in v1alpha1", plain.replace("fenceline.dev/", "")],
 ])("rejects a manifest with: %s", (message, content) => {
   expect(() => readManifests(save(content))).toThrow(`manifest.yaml: ${message}`);
 });

@@ -1,4 +1,4 @@
-/** The tests that README.md and docs/guides/testing.md show pass as they are printed. */
+/** Runs the example tests in README.md and docs/guides/testing.md. */
 import { execFile } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -54,7 +54,7 @@ it("Go", { timeout }, async () => {
   mkdirSync(module);
   writeFileSync(path.join(module, "go.mod"), "module worker\n\ngo 1.24\n");
   writeFileSync(path.join(module, "worker_test.go"), block("docs/guides/testing.md", "go", "testing"));
-  // As the test cluster is built, so that Go's own packages are compiled once.
+  // Use the same flags as the test cluster build, to share Go's build cache.
   const { stdout } = await run("go", ["test", "-v", "."], {
     cwd: module,
     env: { ...env, GOFLAGS: "-trimpath", CGO_ENABLED: "0" },

@@ -3,7 +3,7 @@ import { makeDevResources } from "../../../src/dev/resources.ts";
 import { behind, FakeBoundary, fakeBoundaries } from "../controller/fake-boundary.ts";
 import { makeWorld, name, namespace } from "../controller/world.ts";
 
-test("a boundary that is in order now is seen when somebody asks, not at the controller's next look", async () => {
+test("an acquire request triggers reconciliation only if the resource is not ready", async () => {
   const world = await makeWorld();
   const orders = new FakeBoundary();
   orders.reachable = false;

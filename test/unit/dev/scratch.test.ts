@@ -5,7 +5,7 @@ import type { ResourceSpec } from "../../../src/core/resource.ts";
 import { noToken, type Token } from "../../../src/core/token.ts";
 import { makeScratch } from "../../../src/dev/scratch.ts";
 
-test("who watches it hears of a raised mark and of a refused write, and of nothing else", async () => {
+test("notifies watchers only of a raised high-water mark or a rejected write", async () => {
   const databases: RunningDriver = {
     driver: async () => ({ kind: "unready", reason: "SecretMissing", message: "" }),
     watch: () => new Promise(() => {}),
@@ -16,7 +16,7 @@ test("who watches it hears of a raised mark and of a refused write, and of nothi
   const heard: string[] = [];
   void standIn.watch?.((resource) => heard.push(resource), new AbortController().signal);
   const reached = await standIn.driver({ namespace: "shop", name: "orders" } as ResourceSpec, {});
-  if (reached.kind !== "reached") throw new Error("it is there for every resource without a Secret");
+  if (reached.kind !== "reached") throw new Error("expected the scratch boundary for a missing Secret");
   const { boundary } = reached;
 
   expect(await boundary.advance(1n as Token, "a/1")).toEqual({ outcome: "closed", closing: unissued });

@@ -1,4 +1,4 @@
-/** What attempts and operators may say of a task: the coordinator's routes, over the API server in memory. */
+/** The coordinator's task routes for attempts and operators, on the in-memory API server. */
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { taskPath } from "../../../src/api/task-http.ts";
@@ -10,7 +10,7 @@ let caller: Caller;
 beforeAll(async () => {
   dev = await startDev();
   caller = makeCaller({ ...dev, bearer: readFileSync(dev.tokenFile, "utf8") });
-  // The namespace comes with the first resource.
+  // Acquiring the first resource creates the namespace.
   await caller.acquire("shop/first");
 });
 afterAll(async () => {
@@ -18,7 +18,7 @@ afterAll(async () => {
   await dev.close();
 });
 
-/** As `kubectl apply`. */
+/** Creates a FencedTask. */
 const declare = (name: string, spec: object = {}): Promise<Answer> =>
   caller.post("/apis/fenceline.dev/v1alpha1/namespaces/shop/fencedtasks", {
     apiVersion: "fenceline.dev/v1alpha1",
@@ -35,7 +35,7 @@ const decide = (name: string, more: object) => say(name, "decide", {}, { reason:
 const acquire = async (name: string, label = "alice"): Promise<Held> =>
   heldBy(await caller.acquire(`shop/${name}`, { label, waitMs: 10_000 }));
 
-/** Alice's lease runs out, and bob has the resource. */
+/** Expires alice's lease and acquires the resource as bob. */
 const takeOver = async (name: string): Promise<Held> => {
   await dev.expire(`shop/${name}`);
   const next = acquire(name, "bob");
@@ -49,7 +49,7 @@ const refused = (code: string, detail = "") => ({
   body: { code, detail: expect.stringContaining(detail) },
 });
 
-test("an attempt begins, keeps a checkpoint and succeeds; the next one is told that it is over", async () => {
+test("records a checkpoint and success, then rejects a further begin", async () => {
   await declare("import");
   const held = await acquire("import");
   expect(await say("import", "begin", held)).toMatchObject(ok({ id: held.attempt }));
@@ -68,13 +68,13 @@ test("an attempt begins, keeps a checkpoint and succeeds; the next one is told t
   expect(await say("import", "begin", held)).toMatchObject(refused("task_ended", "fenceline tasks retry"));
 });
 
-test("whom another attempt took over from is refused, and goes on record", async () => {
+test("rejects and records updates from a superseded attempt", async () => {
   await declare("late");
   const alice = await acquire("late");
   await say("late", "begin", alice);
   await say("late", "checkpoint", alice, { sequence: 1, value: "half" });
   const bob = await takeOver("late");
-  // Bob holds the resource and has not begun: the task is still alice's, and she can move it no more.
+  // Bob holds the lease but has not begun. Alice's attempt is still current, yet cannot update the task.
   expect(await say("late", "end", alice, { outcome: "Succeeded" })).toMatchObject(refused("lost"));
   expect(await say("late", "begin", bob)).toMatchObject(ok({ checkpoint: { sequence: 1, value: "half" } }));
   for (const [verb, more] of [
@@ -97,7 +97,7 @@ test("whom another attempt took over from is refused, and goes on record", async
   });
 });
 
-test("whom nobody heard of after he gave the resource back: somebody must look, also where the next is the same user", async () => {
+test("requires reconciliation after a release without an outcome, even for the same user", async () => {
   await declare("silent");
   const first = await acquire("silent");
   await say("silent", "begin", first, { working: true });
@@ -112,7 +112,7 @@ test("whom nobody heard of after he gave the resource back: somebody must look, 
     .toMatchObject(refused("task_ended", "shop/silent has work with an unknown outcome (EndUnseen)"));
 });
 
-test("an attempt that was cancelled ends nothing that was begun anew", async () => {
+test("a cancelled attempt cannot finish a retried task", async () => {
   await declare("anew");
   const held = await acquire("anew");
   await say("anew", "begin", held, { working: true });
@@ -125,7 +125,7 @@ test("an attempt that was cancelled ends nothing that was begun anew", async () 
   expect(await caller.get(taskPath("shop", "anew"))).toMatchObject(ok({ state: "Pending" }));
 });
 
-test("over its time, or cancelled, and without a Job: it loses the resource, and the next one has it", async () => {
+test("force-releases the lease of a timed-out or cancelled attempt that has no Job", async () => {
   await declare("slow", { activeDeadlineSeconds: 3 });
   const alice = await acquire("slow");
   await say("slow", "begin", alice, { working: true });
@@ -151,7 +151,7 @@ test("over its time, or cancelled, and without a Job: it loses the resource, and
     .toMatchObject({ body: { status: { failures: 1, attempts } } });
 });
 
-test("a token that the Lease does not name begins nothing, whatever it is", async () => {
+test("rejects begin unless the token and attempt match the Lease", async () => {
   await declare("mine");
   const held = await acquire("mine");
   for (const wrong of [{ token: "99" }, { attempt: "0f8fad5b-d9cb-469f-a165-70867728950e" }])
@@ -162,7 +162,7 @@ test("a token that the Lease does not name begins nothing, whatever it is", asyn
   expect(await caller.get(taskPath("shop", "mine"))).toMatchObject(ok({ state: "Pending", generation: "0" }));
 });
 
-test("an operator cancels, retries and reconciles, and what cannot be decided is refused", async () => {
+test("accepts cancel, retry and reconcile only in valid states", async () => {
   await declare("decided", { maxAttempts: 1 });
   const held = await acquire("decided");
   await say("decided", "begin", held, { working: true });
@@ -179,7 +179,7 @@ test("an operator cancels, retries and reconciles, and what cannot be decided is
   );
 });
 
-test("a task without jobTemplate is begun anew by each Job that comes after its end, and by nobody else", async () => {
+test("only a new Job restarts a finished task that has no jobTemplate", async () => {
   await declare("nightly");
   const held = await acquire("nightly");
   await say("nightly", "begin", held, { id: "nightly-1" });
@@ -194,7 +194,7 @@ test("a task without jobTemplate is begun anew by each Job that comes after its 
   expect(begun.body).not.toHaveProperty("checkpoint");
 });
 
-test("a suspended task begins nothing new", async () => {
+test("a suspended task rejects new attempts", async () => {
   await declare("suspended", { suspend: true });
   const held = await acquire("suspended");
   expect(await say("suspended", "begin", held)).toMatchObject(refused("task_ended", "is suspended"));
@@ -208,7 +208,7 @@ test.each<[string, object, string]>([
   ["end", { outcome: "Done" }, "outcome: give Succeeded, Failed or Moved"],
   ["decide", { action: "pause" }, "give cancel, retry or reconcile"],
   ["decide", { action: "retry", reason: "" }, "reason: give 1 to 128 printable characters"],
-])("%s with %o is refused in one line", async (verb, more, text) => {
+])("rejects %s with %o", async (verb, more, text) => {
   await declare("typed");
   const held = { attempt: "0f8fad5b-d9cb-469f-a165-70867728950e", token: "1" };
   const answer = await say("typed", verb, verb === "decide" ? {} : held, more);
@@ -216,7 +216,7 @@ test.each<[string, object, string]>([
   expect(answer.body["detail"]).toContain(text);
 });
 
-test("there is no task that nobody declared, but for who asks what it holds", async () => {
+test("creates an undeclared task on GET but not on begin", async () => {
   const held = { attempt: "0f8fad5b-d9cb-469f-a165-70867728950e", token: "1" };
   expect(await say("nobody", "begin", held)).toMatchObject(refused("unknown_task", "there is no FencedTask"));
   expect(await caller.get(taskPath("shop", "asked"))).toMatchObject(ok({ resource: "shop/asked" }));

@@ -1,9 +1,9 @@
-/** The test kit, as its users import it. */
+/** Tests the public test kit. */
 import { expect, it } from "vitest";
 import { acquire } from "../../../src/client/holding.ts";
 import { startDev } from "../../../src/dev/testing.ts";
 
-it("a worker that was paused past its lease writes nothing", async () => {
+it("rejects a write from a worker paused past its lease", async () => {
   await using dev = await startDev();
   const client = dev.connect();
   const worker = await acquire(client, "shop/orders");
@@ -17,7 +17,7 @@ it("a worker that was paused past its lease writes nothing", async () => {
   expect(dev.read("shop/orders")).toEqual({ value: "in time", token: worker.token, refused: 1 });
 });
 
-it("a worker that is cut off stops at its deadline; one whose answers get lost asks again", async () => {
+it("a disconnected worker stops at its deadline, and a lost release response can be retried", async () => {
   await using dev = await startDev({ leaseSeconds: 3 });
   const [alice, bob] = [dev.connect(), dev.connect()];
   const first = await acquire(alice, "shop/orders", { label: "alice" });
@@ -30,5 +30,5 @@ it("a worker that is cut off stops at its deadline; one whose answers get lost a
   await dev.loseAnswer("bob");
   expect(await second.release()).toEqual({ kind: "unknown", detail: expect.any(String) });
   expect(await second.release()).toMatchObject({ kind: expect.stringMatching(/released|gone/) });
-  await expect(dev.cut("nobody")).rejects.toThrow("there is no nobody to cut");
+  await expect(dev.cut("nobody")).rejects.toThrow("cannot apply cut: holder nobody not found");
 });

@@ -1,4 +1,4 @@
-/** The pods of deploy/examples, as their controllers make them: the webhook takes each, and warns of nothing. */
+/** The webhook must accept every pod in deploy/examples without warnings. */
 import { globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
@@ -14,7 +14,7 @@ const files = globSync("*.yaml", { cwd: folder });
 interface Spec {
   template?: TestPod;
   jobTemplate?: { spec: Spec };
-  /** Of an Argo Workflow: its pods have the step as `main`, beside a container of its own. */
+  /** Argo Workflow templates. Each pod runs the step as `main` next to Argo's own container. */
   templates?: { metadata: TestPod["metadata"]; container: TestContainer }[];
 }
 
@@ -25,7 +25,7 @@ interface Manifest {
   items?: Manifest[];
 }
 
-/** The Job that the controller makes of a FencedTask. */
+/** The Job that the controller creates for a FencedTask. */
 const jobOf = (task: Manifest): Spec =>
   attemptJob(
     parseFencedTask({ ...task, metadata: { uid: "-", resourceVersion: "-", ...task.metadata } }),
@@ -45,7 +45,7 @@ const podsOf = ({ template, jobTemplate, templates = [] }: Spec): TestPod[] => [
   ),
 ];
 
-/** With the file that each is in. */
+/** Every example pod with its file name. */
 const pods = files.flatMap((file) =>
   parseAllDocuments(readFileSync(path.join(folder, file), "utf8"))
     .map((document) => document.toJS() as Manifest)

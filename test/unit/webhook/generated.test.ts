@@ -1,4 +1,4 @@
-/** Pods and reviews that nobody would write, by the thousands. */
+/** Property tests with generated pods and malformed AdmissionReviews. */
 import { strict as assert } from "node:assert";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import * as fc from "fast-check";
@@ -15,10 +15,10 @@ import { patched } from "../../support/json-patch.ts";
 import { optedIn, review, settings, type TestContainer, type TestPod } from "../../support/pods.ts";
 
 const some = <T>(arbitrary: fc.Arbitrary<T>) => fc.option(arbitrary, { nil: undefined });
-/** Leaves out what is undefined, as JSON does. */
+/** Removes undefined fields by a JSON round trip. */
 const plain = <T>(value: T): T => JSON.parse(JSON.stringify(value));
 
-// Few and plain, because what is drawn costs more than what is tested; odd texts are the hostile reviews' part.
+// Small value sets keep generation cheap. The hostile reviews cover unusual strings.
 const name = fc.constantFrom(..."abcdefghijkl".split("").map((letter) => `${letter}-1`));
 const text = fc.constantFrom("", "a", "PATH", "$(A)", "/x", "ü", "0", "FENCELINE_DIR");
 
@@ -110,7 +110,7 @@ const pods: fc.Arbitrary<TestPod> = fc
 const ours = new Set(["fenceline", "fenceline-state", "fenceline-credential", "fenceline-lease-required"]);
 const variables = new Set(["FENCELINE_DIR", "FENCELINE_AGENT_URL"]);
 
-/** A container without what injection may add to it. */
+/** Strips the fields that injection may add. */
 const bare = ({ env, volumeMounts, livenessProbe, lifecycle, ...rest }: TestContainer) => ({
   ...rest,
   env: (env ?? []).filter((each) => !variables.has(each.name)),
@@ -121,7 +121,7 @@ const bare = ({ env, volumeMounts, livenessProbe, lifecycle, ...rest }: TestCont
 
 const isLong = process.env["FENCELINE_LONG"] === "1";
 
-test("generated pods: injected once they hold our sidecar and all that they had; twice changes nothing", {
+test("injection adds the sidecar, preserves the rest of a generated pod and is idempotent", {
   timeout: 120_000,
 }, () => {
   fc.assert(
@@ -146,7 +146,7 @@ test("generated pods: injected once they hold our sidecar and all that they had;
   );
 });
 
-/** A pod of which one value, anywhere, is something else. */
+/** A review of a pod with one random field replaced by arbitrary JSON. */
 const broken = fc.tuple(pods, fc.nat(), fc.jsonValue({ maxDepth: 4 })).map(([pod, at, value]) => {
   const spots: { parent: Record<string, unknown>; key: string }[] = [];
   const visit = (parent: Record<string, unknown>): void => {
@@ -208,7 +208,7 @@ describe("hostile reviews", () => {
   });
   const runs = isLong ? 100_000 : 1_000;
 
-  test(`${runs}: each is answered, by a decision or a problem, and none stands in the way of others`, {
+  test(`returns a decision or a problem for each of ${runs} reviews without outbound connections`, {
     timeout: 600_000,
   }, async () => {
     const metrics = makeMetrics({ perResource: false });
@@ -252,6 +252,6 @@ describe("hostile reviews", () => {
     );
     expect(answered).toBe(runs);
     expect(outbound, "connections opened while answering").toBe(0);
-    console.log(`${runs} hostile reviews: the longest took ${longest.toFixed(1)} ms of processor time`);
+    console.log(`${runs} hostile reviews: the longest took ${longest.toFixed(1)} ms of CPU time`);
   });
 });

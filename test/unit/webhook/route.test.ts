@@ -73,7 +73,7 @@ describe("large reviews", () => {
     app.server.on("request", () => (begun += 1));
   });
 
-  /** Sends `text` on a connection of its own, as the beginning of a body of this length. */
+  /** Sends `text` on a new connection, declaring a Content-Length of `length`. */
   const ask = (localAddress: string, text: string, length = text.length) => {
     const headers = { "content-type": "application/json", "content-length": length };
     const asked = request({
@@ -97,7 +97,7 @@ describe("large reviews", () => {
     );
     return { asked, status };
   };
-  /** As many as are read at a time, none of which ends. */
+  /** Fills every concurrency slot with an unfinished upload. */
   const endless = async (localAddress: string) => {
     const before = begun;
     const all = Array.from({ length: 32 }, () => ask(localAddress, large, large.length + 1).asked);
@@ -105,7 +105,7 @@ describe("large reviews", () => {
     return all;
   };
 
-  test("that never end hold up large ones of their own address alone, and no ordinary pod", async () => {
+  test("block only other large reviews from the same address when stalled", async () => {
     const crowd = await endless("127.0.0.2");
     let answered = false;
     const before = begun;
@@ -120,7 +120,7 @@ describe("large reviews", () => {
     for (const each of crowd) each.destroy();
   });
 
-  test("give their turn back however they end: broken off before it or in it, too large, or no review", async () => {
+  test("free their slot when aborted, oversized or malformed", async () => {
     const crowd = await endless("127.0.0.3");
     const before = begun;
     const gone = Array.from({ length: 33 }, () => ask("127.0.0.3", large).asked);
@@ -137,15 +137,15 @@ describe("large reviews", () => {
   });
 });
 
-test("warnings reach who makes the pod", async () => {
+test("returns admission warnings to the client", async () => {
   const { body } = await send(
     review(optedIn({}, { containers: [{ name: "app", livenessProbe: { grpc: { port: 80 } } }] })),
   );
   expect(body.response.warnings).toEqual([expect.stringContaining("the agent cannot forward")]);
 });
 
-describe("a refusal", () => {
-  test("says what to do, and is recorded on the resources", async () => {
+describe("a rejection", () => {
+  test("includes the fix and is recorded on the resources", async () => {
     const { body } = await send(review(optedIn({ resources: "a,b" }, { hostNetwork: true })));
     expect(body.response).toEqual({
       uid: "uid-1",
@@ -160,7 +160,7 @@ describe("a refusal", () => {
     expect(refused).toMatchObject([{ namespace: "shop", pod: "worker", resources: ["a", "b"] }]);
   });
 
-  test("of a dry run is recorded nowhere else", async () => {
+  test("is not recorded in a dry run", async () => {
     await send(review(optedIn({}, { hostNetwork: true }), { dryRun: true }));
     expect(refused).toEqual([]);
   });
@@ -168,18 +168,18 @@ describe("a refusal", () => {
 
 test.each<[string, Partial<ReturnType<typeof review>["request"]>]>([
   ["another kind", { kind: { group: "coordination.k8s.io", version: "v1", kind: "Lease" } }],
-  ["a change of a pod", { operation: "UPDATE" }],
-])("%s passes untouched", async (_, more) => {
+  ["a pod update", { operation: "UPDATE" }],
+])("allows %s unchanged", async (_, more) => {
   const { body } = await send(review(optedIn(), more));
   expect(body.response).toEqual({ uid: "uid-1", allowed: true });
 });
 
 test.each<[string, string, number]>([
-  ["nothing", "", 400],
-  ["no JSON", "{", 400],
-  ["no review", "{}", 400],
+  ["an empty body", "", 400],
+  ["invalid JSON", "{", 400],
+  ["an empty object", "{}", 400],
   ["an older version", JSON.stringify({ ...review({}), apiVersion: "admission.k8s.io/v1beta1" }), 400],
-  ["too much", JSON.stringify(review("x".repeat(reviewMaxBytes))), 413],
-])("%s is answered by a problem", async (_, body, status) => {
+  ["an oversized body", JSON.stringify(review("x".repeat(reviewMaxBytes))), 413],
+])("returns a problem response for %s", async (_, body, status) => {
   expect(await send(body)).toMatchObject({ status, body: { status } });
 });
