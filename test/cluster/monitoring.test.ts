@@ -1,4 +1,4 @@
-/** Alerts and dashboard, tried by Prometheus's own tool on the series that our own registries give. */
+/** Tests the alerts and dashboard with promtool, using series from the real metric registries. */
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -21,7 +21,7 @@ afterAll(() => rm(folder, { recursive: true, force: true }));
 
 type Resource = ReturnType<NonNullable<MetricsOptions["resources"]>>[number];
 
-/** With a boundary of which this is so. */
+/** Builds a resource with the given BoundaryGuarded condition. */
 const resource = (status: "True" | "False", reason: string): Resource => ({
   status: {
     guarantee: status === "True" ? "Fenced" : "Advisory",
@@ -42,7 +42,7 @@ const makeInstallation = () => {
 };
 type Installation = ReturnType<typeof makeInstallation>;
 
-/** A minute in which all is well: one holds, another one stands by, and now and then they change places. */
+/** Records a healthy minute with one holder, one standby and an ownership transfer. */
 const calmMinute = ({ metrics }: Installation): void => {
   metrics.acquireTotal.inc({ outcome: "granted" });
   metrics.acquireTotal.inc({ outcome: "busy" });
@@ -59,7 +59,7 @@ const calmMinute = ({ metrics }: Installation): void => {
   metrics.kubeRequestsTotal.inc({ verb: "update", resource: "leases", code: "200" });
 };
 
-/** What goes wrong in each minute, and the labels that the alert has of it. */
+/** For each alert: the fault to record every minute and the expected labels. */
 const faults: Record<
   Exclude<AlertName, "FencelineMetricsMissing">,
   [(installation: Installation) => void, labels?: Record<string, string>]
@@ -88,7 +88,7 @@ const faults: Record<
 
 const runtime = { registry: makeProcessMetrics("1.0.0") };
 
-/** Each series as it is read, and whether it only rises. */
+/** Returns the value of each series and whether it is a counter. */
 const read = async ({
   metrics,
   gateway,
@@ -110,7 +110,7 @@ const read = async ({
   return found;
 };
 
-/** The series of a day of minutes like this one. */
+/** Repeats one minute of events to produce a day of series. */
 const dayOf = async (...events: ((installation: Installation) => void)[]) => {
   const installation = makeInstallation();
   const before = await read(installation);
@@ -140,7 +140,7 @@ interface Rule {
 }
 const rules = async (): Promise<Rule[]> => parse(await readFile(rulesFile, "utf8")).groups[0].rules;
 
-/** What the tool has to say; nothing where all is as expected. */
+/** Runs promtool and returns its failures, or an empty string on success. */
 const complaints = async (tests: object): Promise<string> => {
   const file = path.join(folder, "tests.json");
   await writeFile(
@@ -158,7 +158,7 @@ const complaints = async (tests: object): Promise<string> => {
   );
 };
 
-/** All rules at this time: those in `firing` fire with these labels, and no other does. */
+/** Builds the expectation that exactly the alerts in `firing` fire at `time`, with the given labels. */
 const only = async (time: string, firing: Partial<Record<AlertName, Record<string, string>>>) =>
   (await rules()).map(({ alert, labels, annotations }) => ({
     eval_time: time,
@@ -169,7 +169,7 @@ const only = async (time: string, firing: Partial<Record<AlertName, Record<strin
         : [{ exp_labels: { ...labels, ...firing[alert] }, exp_annotations: annotations }],
   }));
 
-test("a default installation is silent, in its first hour and after a day", async () => {
+test("a healthy installation fires no alerts after an hour or a day", async () => {
   expect(
     await complaints({
       input_series: await dayOf(calmMinute),
@@ -190,7 +190,7 @@ test.each(Object.entries(faults))(
   },
 );
 
-test("FencelineNobodyGranted fires also where nobody is refused: a free resource is not granted", async () => {
+test("FencelineNobodyGranted fires when a free resource is not granted, even without rejected requests", async () => {
   expect(
     await complaints({
       input_series: await dayOf(calmMinute, ({ free }) => free.add("shop/orders")),
@@ -199,7 +199,7 @@ test("FencelineNobodyGranted fires also where nobody is refused: a free resource
   ).toBe("");
 });
 
-test("FencelineMetricsMissing fires where there are none", async () => {
+test("FencelineMetricsMissing fires when there are no metrics", async () => {
   expect(
     await complaints({
       input_series: [],
@@ -218,7 +218,7 @@ test("FencelineMetricsMissing names a silent installation while another one repo
   ).toBe("");
 });
 
-test("refusals that come all day are the usual", async () => {
+test("a rejection rate that is steady for a day fires no alert", async () => {
   const [refusals] = faults.FencelineRefusalsRise;
   expect(
     await complaints({
@@ -241,7 +241,7 @@ test("each dashboard query returns data for the selected installation only", asy
         east,
         await dayOf(calmMinute, lost, ...Object.values(faults).map(([fault]) => fault)),
       ),
-      // A quantile of nothing is a sample, too: NaN, which equals nothing.
+      // The quantile of an empty histogram is a NaN sample, which `>= 0` filters out.
       promql_expr_test: [east, west, { ...east, namespace: "other" }].flatMap((selected) =>
         queries.map((query) => ({
           expr: `count((${query.replaceAll("$cluster", selected.cluster).replaceAll("$namespace", selected.namespace)}) >= 0) > bool 0`,

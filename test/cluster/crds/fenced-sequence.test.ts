@@ -27,20 +27,20 @@ const json = async () => JSON.parse(await cluster.kubectl(["get", "fs", name, "-
 
 const patch = (status: object | null) => patchStatus(cluster, ["fs", name], status);
 const open = (ceiling: string, base = "0") => patch({ base, ceiling, uid, issuer: "a" });
-/** PUT of a status, or of none. */
+/** Modifies the object and sends it to the status subresource with PUT. */
 const put = async (change: (object: Record<string, unknown>) => void) => {
   const object = await json();
   change(object);
   return kubectlWith(cluster, ["replace", "--subresource=status", "-f", "-", ...us], object);
 };
 
-describe("the ceiling never falls", () => {
+describe("status.ceiling", () => {
   test.each([
     ["128", "127"],
     ["128", "9"],
     ["9223372036854775807", "9223372036854775806"],
     ["9007199254740993", "9007199254740992"],
-  ])("from %s to %s", async (from, to) => {
+  ])("cannot decrease from %s to %s", async (from, to) => {
     await open(from);
     expect(await refusal(patch({ ceiling: to }))).toContain(
       `status.ceiling: Invalid value: "${to}": cannot decrease from ${from} to ${to}: tokens above it may have been issued`,
@@ -52,13 +52,13 @@ describe("the ceiling never falls", () => {
     ["9", "10"],
     ["9007199254740992", "9007199254740993"],
     ["1", "9223372036854775807"],
-  ])("and rises from %s to %s, exactly", async (from, to) => {
+  ])("increases from %s to %s without rounding", async (from, to) => {
     await open(from);
     await patch({ ceiling: to });
     expect((await read()).status?.ceiling).toBe(to);
   });
 
-  test("nor vanishes: as a field, with the whole status, by null, by a body without it", async () => {
+  test("cannot be removed by a patch or a PUT", async () => {
     await open("128");
     const gone = "status.ceiling cannot be removed: tokens up to it may have been issued";
     expect(await refusal(patch({ ceiling: null }))).toContain("status.ceiling: Required value");
@@ -88,14 +88,14 @@ describe("the ceiling never falls", () => {
   });
 
   test.each(["9223372036854775808", "-1", "042", "1e3", "", "9223372036854775807.0"])(
-    "%j is no ceiling",
+    "rejects the invalid ceiling %j",
     async (ceiling) => {
       expect(await refusal(open(ceiling))).toContain("status.ceiling: Invalid value");
     },
   );
 });
 
-test("an update of the object itself leaves the status alone", async () => {
+test("preserves the status when the main resource is updated", async () => {
   await open("128");
   const object = await json();
   delete object.status;
@@ -103,18 +103,18 @@ test("an update of the object itself leaves the status alone", async () => {
   expect((await read()).status?.ceiling).toBe("128");
 });
 
-test("all of base, ceiling, uid and issuer, or nothing", async () => {
+test("requires base, ceiling, uid and issuer together", async () => {
   for (const field of ["base", "ceiling", "uid", "issuer"])
     expect(await refusal(patch({ base: "0", ceiling: "64", uid, issuer: "a", [field]: null }))).toContain(
       `status.${field}: Required value`,
     );
 });
 
-test("the ceiling is never below where the sequence was opened", async () => {
+test("rejects a ceiling below base", async () => {
   expect(await refusal(open("64", "65"))).toContain("status.ceiling: Invalid value: may not be below base");
 });
 
-test("spec stays as it is", async () => {
+test("rejects changes to the spec", async () => {
   expect(
     await refusal(
       cluster.kubectl(["patch", "fs", name, "--type=merge", "-p", '{"spec":{"resource":"shop/other"}}']),
@@ -122,21 +122,21 @@ test("spec stays as it is", async () => {
   ).toContain("cannot be changed: each resource has a sequence of its own");
 });
 
-test("a sealed sequence stands still until it is opened again", async () => {
+test("rejects ceiling changes while the sequence is sealed", async () => {
   await open("64");
   await patch({ sealed: true });
   expect(await refusal(patch({ ceiling: "128" }))).toContain("cannot change while the sequence is sealed");
   await patch({ sealed: false, ceiling: "128" });
 });
 
-test("another issuer only with a higher ceiling", async () => {
+test("allows an issuer change only with a higher ceiling", async () => {
   await open("64");
   const message = "may change only together with a higher ceiling: two clusters never issue the same token";
   expect(await refusal(patch({ issuer: "b" }))).toContain(message);
   await patch({ issuer: "b", ceiling: "65" });
 });
 
-test("what a person sees", async () => {
+test("shows the resource, ceiling and sealed columns in kubectl get", async () => {
   await open("9223372036854775807");
   const [head, row] = (await cluster.kubectl(["get", "fs", name])).trimEnd().split("\n");
   expect(head?.trim().split(/ {2,}/)).toEqual(["NAME", "RESOURCE", "CEILING", "SEALED"]);

@@ -30,7 +30,7 @@ const jobTemplate = {
   spec: { template: { spec: { containers: [{ name: "app", image: "import:1" }] } } },
 };
 
-test("a resource is enough, and a template stays as it was given", async () => {
+test("requires only a resource and preserves the Job template", async () => {
   await create("short", { resource: "orders" });
   await create("whole", { resource: "orders", jobTemplate });
   const read = async (name: string) =>
@@ -45,7 +45,7 @@ test("a resource is enough, and a template stays as it was given", async () => {
   expect((await read("whole")).jobTemplate).toEqual(jobTemplate);
 });
 
-test("kubectl shows both rivals, and waits for the end", async () => {
+test("kubectl shows superseded and current attempts and can wait for completion", async () => {
   const now = wallTime(1_766_000_000_000_000n);
   const leaseEnds = wallTime(now + 15_000_000n);
   const attempt = (token: bigint) => ({ id: `told-${token}`, token: token as Token, openEffects: 0 });
@@ -82,21 +82,21 @@ test("kubectl shows both rivals, and waits for the end", async () => {
 });
 
 test.each<[string, string, object, string]>([
-  ["no resource", "a", {}, "spec.resource: Required value"],
-  ["a resource that cannot be", "a", { resource: "Orders" }, "spec.resource in body should match"],
-  ["no attempt at all", "a", { resource: "orders", maxAttempts: 0 }, "spec.maxAttempts"],
+  ["a missing resource", "a", {}, "spec.resource: Required value"],
+  ["an invalid resource name", "a", { resource: "Orders" }, "spec.resource in body should match"],
+  ["maxAttempts of 0", "a", { resource: "orders", maxAttempts: 0 }, "spec.maxAttempts"],
   ["a name too long for its Jobs", "a".repeat(53), { resource: "orders" }, "give at most 52 characters"],
-])("refused: %s", async (_what, name, spec, message) => {
+])("rejects %s", async (_what, name, spec, message) => {
   expect(await refusal(create(name, spec))).toContain(message);
 });
 
-test("another resource is another task", async () => {
+test("rejects a change of spec.resource", async () => {
   await create("moves", { resource: "orders" });
   const patch = ["patch", "ft", "moves", "-n", ns, "--type=merge", "-p", '{"spec":{"resource":"others"}}'];
   expect(await refusal(cluster.kubectl(patch))).toContain("create a new FencedTask for another resource");
 });
 
-test("whoever says what its Jobs run must be allowed to create Jobs", async () => {
+test("requires permission to create Jobs to set or change jobTemplate", async () => {
   const verbs = ["get", "create", "patch"];
   const tasks = { apiGroups: ["fenceline.dev"], resources: ["fencedtasks"], verbs };
   const bob = await person(cluster, ns, "bob", [tasks]);

@@ -3,7 +3,7 @@ import { systemAccount, systemNamespace } from "../../../src/api/names.ts";
 import type { Cluster } from "../../harness/local-cluster/cluster.ts";
 import { ExecError } from "../../harness/local-cluster/exec.ts";
 
-/** Paths from the root of the checkout, where tests run. */
+/** Paths are relative to the repository root, where tests run. */
 export const crds = ["crds/"];
 export const rbac = ["deploy/rbac/"];
 export const policies = ["deploy/policies/"];
@@ -22,7 +22,7 @@ export const install = async (cluster: Cluster, ...folders: string[][]): Promise
   ]);
 };
 
-/** Our service account, with every right: what is refused is refused by policy, not by RBAC. */
+/** Impersonates the controller's service account in system:masters, so that denials come from policies and not RBAC. */
 export const us = [
   `--as=system:serviceaccount:${systemNamespace}:${systemAccount}`,
   "--as-group=system:masters",
@@ -32,7 +32,7 @@ export const us = [
 export const kubectlWith = (cluster: Cluster, args: readonly string[], input: object): Promise<string> =>
   cluster.kubectl(args, { input: JSON.stringify(input) });
 
-/** Merges into the status of one object, as our service account or as somebody else. */
+/** Merge-patches an object's status, by default as the controller's service account. */
 export const patchStatus = (
   cluster: Cluster,
   target: readonly string[],
@@ -43,7 +43,7 @@ export const patchStatus = (
   return cluster.kubectl(["patch", ...target, "--subresource=status", "--type=merge", "-p", body, ...user]);
 };
 
-/** What kubectl says when it is refused; fails where it is not. */
+/** Asserts that a kubectl command fails and returns its stderr. */
 export const refusal = async (run: Promise<string>): Promise<string> => {
   const outcome = await run.then(
     (out) => `not refused: ${out}`,

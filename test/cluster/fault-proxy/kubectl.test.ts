@@ -9,13 +9,13 @@ import { exec } from "../../harness/local-cluster/exec.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { type HttpProxy, startHttpProxy } from "../../harness/fault-proxy/http.ts";
 
-/** The proxy before a real API server, used by a client that is not ours and speaks HTTP/2. */
+/** Tests the fault proxy between a real API server and kubectl, an independent HTTP/2 client. */
 const cluster = sharedCluster();
 let folder: string;
 let proxy: HttpProxy;
 let namespace: string;
 
-/** kubectl, whose only way to the server leads through the proxy. */
+/** Runs kubectl through the proxy. */
 const kubectl = async (...args: string[]): Promise<string> => {
   const kubeconfig = join(folder, "kubeconfig");
   const where = [
@@ -47,7 +47,7 @@ beforeEach(async () => {
   proxy.reset();
 });
 
-it("is used over HTTP/2, and counts what kubectl asks for", async () => {
+it("serves HTTP/2 and counts kubectl's requests", async () => {
   const versions = new Set<unknown>();
   using _ = proxy.fault({ resource: "configmaps" }, (call, forward) => {
     versions.add(":path" in call.headers ? 2 : 1);
@@ -61,19 +61,19 @@ it("is used over HTTP/2, and counts what kubectl asks for", async () => {
   expect(proxy.total({ verb: "get", resource: "configmaps" })).toBe(1);
 });
 
-it("applies a create and loses its answer", async () => {
+it("applies a create and drops its response", async () => {
   const fault = proxy.loseAnswer({ verb: "create", resource: "configmaps" });
   await expect(kubectl("create", "configmap", "one")).rejects.toThrow(/INTERNAL_ERROR|stream error/);
   expect(fault.hits).toBeGreaterThan(0);
   expect(await kubectl("get", "configmap", "one", "-o", "name")).toBe("configmap/one\n");
 });
 
-it("answers as the API server does, as far as kubectl can tell", async () => {
+it("injects an error that kubectl parses as an API server response", async () => {
   proxy.answer({ verb: "create", resource: "configmaps" }, { status: 403, message: "not today" });
   await expect(kubectl("create", "configmap", "one")).rejects.toThrow("not today");
 });
 
-it("streams a watch, and lets a bearer speak for itself", async () => {
+it("streams a watch and preserves the identity of a bearer token", async () => {
   await kubectl("create", "configmap", "late", "--from-literal=a=b");
   const watch = kubectl("wait", "--for=jsonpath={.data.a}=c", "configmap/late", "--timeout=30s");
   await expect

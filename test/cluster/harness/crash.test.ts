@@ -34,7 +34,7 @@ const processes = (folder: string) =>
     (name) => JSON.parse(readFileSync(path.join(folder, "pids", name), "utf8")) as ProcessId,
   );
 
-test("a cluster dies with the process that started it, and the next start removes what it left", async () => {
+test("a cluster exits with its parent process, and the next start removes its files", async () => {
   const owner = script(`
     import { startApi } from "./api.ts";
     const lab = await startApi();
@@ -52,7 +52,7 @@ test("a cluster dies with the process that started it, and the next start remove
   expect(existsSync(folder)).toBe(false);
 });
 
-test("the tool: up, a second up, kubectl, SIGKILL of everything, up again, down", async () => {
+test("the cluster CLI starts one cluster, recovers from SIGKILL and cleans up", async () => {
   await expect(cli("kubectl", "get", "namespaces")).rejects.toThrow(
     "error: no cluster is up: start one with",
   );
@@ -71,7 +71,7 @@ test("the tool: up, a second up, kubectl, SIGKILL of everything, up again, down"
   expect(existsSync(folder)).toBe(false);
 });
 
-test("mistakes on the command line are one line and exit code 2", async () => {
+test("the cluster CLI reports usage errors with exit code 2", async () => {
   for (const [args, message] of [
     [["up", "--nodes", "ten"], "argument 'ten' is invalid. give a number from 0 to 9."],
     [["launch"], "error: unknown command 'launch'"],
@@ -82,7 +82,7 @@ test("mistakes on the command line are one line and exit code 2", async () => {
   }
 });
 
-test("a lock is free as soon as its owner is dead", async () => {
+test("a lock is released when its owner dies", async () => {
   const file = path.join(labs, "some.lock");
   const owner = script(`
     import { withLock } from "./lock.ts";

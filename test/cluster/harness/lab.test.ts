@@ -19,7 +19,7 @@ const answers = (timeout: string) =>
     (error: Error) => error.message,
   );
 
-test("the API server can be killed, and comes back with what it knew", async () => {
+test("a killed API server restarts with its data", async () => {
   const namespace = await lab.namespace();
   const fault = await lab.apiserver.kill();
   expect(lab.apiserver.running).toBe(false);
@@ -28,12 +28,12 @@ test("the API server can be killed, and comes back with what it knew", async () 
   expect(await lab.kubectl(["get", "namespace", namespace, "-o", "name"])).toBe(`namespace/${namespace}\n`);
 });
 
-test("a paused API server keeps its port and gives no answer", async () => {
+test("requests to a paused API server time out", async () => {
   await lab.apiserver.pause();
   expect(await answers("1s")).toMatch(/timeout|deadline|Client.Timeout/i);
 });
 
-test("healing after a test resumes and restarts whatever was broken", async () => {
+test("heal resumes paused components and restarts killed ones", async () => {
   await lab.apiserver.pause();
   await lab.etcd.kill();
   await lab.client("kube-controller-manager").kill();
@@ -42,7 +42,7 @@ test("healing after a test resumes and restarts whatever was broken", async () =
   expect(lab.clients.every((component) => component.running)).toBe(true);
 });
 
-test("nothing can be written while etcd is paused, and all is well afterwards", async () => {
+test("writes fail while etcd is paused, and the API server recovers afterwards", async () => {
   const create = () => lab.kubectl(["create", "namespace", "while-paused", "--request-timeout=2s"]);
   const fault = await lab.etcd.pause();
   await expect(create()).rejects.toThrow(ExecError);
@@ -50,7 +50,7 @@ test("nothing can be written while etcd is paused, and all is well afterwards", 
   await expect.poll(() => answers("5s"), { timeout: 30_000 }).toBe("answered");
 });
 
-test("restoring a snapshot takes resourceVersion back and forgets what came after it", async () => {
+test("restoring a snapshot lowers resourceVersion and discards later writes", async () => {
   const namespace = await lab.namespace();
   const create = (name: string) => lab.kubectl(["create", "configmap", name, "-n", namespace]);
   const version = async () => {
@@ -78,7 +78,7 @@ test("a second API server over the same etcd sees what is written through the fi
   await second.component.stop();
 });
 
-test("logs and events of a failed test go to a folder", async () => {
+test("collects logs and events in a directory", async () => {
   const folder = await lab.collect("a name / with: signs");
   expect(folder).toMatch(/a_name_with_signs$/);
   const files = ["etcd.log", "kube-controller-manager.log", "events.txt", "objects.txt"];

@@ -4,7 +4,7 @@ import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 
 const cluster = sharedCluster();
 
-test("a fresh namespace per test, with its default service account", async () => {
+test("creates unique namespaces with a default service account", async () => {
   const [one, two] = await Promise.all([cluster.namespace(), cluster.namespace("shop")]);
   expect(one).not.toBe(two);
   expect(two).toMatch(/^shop-/);
@@ -13,7 +13,7 @@ test("a fresh namespace per test, with its default service account", async () =>
   );
 });
 
-test("a token for an audience, that the cluster itself judges by TokenReview", async () => {
+test("issues an audience-bound bearer token that passes TokenReview", async () => {
   const namespace = await cluster.namespace();
   const token = await cluster.token({
     namespace,
@@ -34,7 +34,7 @@ test("a token for an audience, that the cluster itself judges by TokenReview", a
   });
 });
 
-test("credentials of another user", async () => {
+test("issues credentials for another user", async () => {
   const kubeconfig = await cluster.credentials("alice", ["shop/editors"]);
   const answer = await cluster.kubectl([
     `--kubeconfig=${kubeconfig}`,
@@ -49,7 +49,7 @@ test("credentials of another user", async () => {
   });
 });
 
-test("on a cluster that is not ours, another user's certificate is signed by the cluster", async () => {
+test("has an external cluster sign another user's certificate", async () => {
   const kubeconfig = await new Cluster(cluster.access).credentials("bob", ["shop"]);
   const args = [`--kubeconfig=${kubeconfig}`, `--context=${cluster.context}`, "auth", "whoami", "-o", "json"];
   expect(JSON.parse(await cluster.kubectl(args))).toMatchObject({

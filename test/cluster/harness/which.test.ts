@@ -14,7 +14,7 @@ const cluster = sharedCluster();
 const label = (change: string) => cluster.kubectl(["label", "namespace", "kube-system", change]);
 const namespaces = () => cluster.kubectl(["get", "namespaces", "-o", "name"]);
 
-describe("the choice", () => {
+describe("cluster selection", () => {
   test.each([
     [{}, { kind: "build" }],
     [{ KUBECONFIG: "/somewhere", KUBERNETES_SERVICE_HOST: "10.0.0.1" }, { kind: "build" }],
@@ -28,12 +28,12 @@ describe("the choice", () => {
       { FENCELINE_TEST_KUBECONFIG: "/file", FENCELINE_TEST_CONTEXT: "lab", KUBEBUILDER_ASSETS: "/assets" },
       { kind: "named", kubeconfig: "/file", context: "lab" },
     ],
-  ])("%j is %j", (env, choice) => {
+  ])("%j selects %j", (env, choice) => {
     expect(chooseCluster(env)).toEqual(choice);
   });
 
   test.each([{ FENCELINE_TEST_KUBECONFIG: "/file" }, { FENCELINE_TEST_CONTEXT: "lab" }])(
-    "half a name is refused: %j",
+    "requires both a kubeconfig and a context: %j",
     (env) => {
       expect(() => chooseCluster(env)).toThrow(/is set but .* is not/);
     },
@@ -41,7 +41,7 @@ describe("the choice", () => {
 });
 
 describe("a named cluster", () => {
-  test("is refused before the first write unless a person labelled it", async () => {
+  test("is rejected before any write unless it has the test-cluster label", async () => {
     await using way = await connect(cluster);
     await expect(
       openCluster({ kind: "named", kubeconfig: way.kubeconfig, context: "proxy" }),
@@ -50,7 +50,7 @@ describe("a named cluster", () => {
     expect(way.proxy.writes()).toEqual({});
   });
 
-  test("with the label is used, and what the run made in it is taken away", async () => {
+  test("is used when labelled, and the run's namespaces are deleted afterwards", async () => {
     await label("fenceline.dev/test-cluster=yes");
     const opened = await openCluster({
       kind: "named",
@@ -69,7 +69,7 @@ describe("a named cluster", () => {
     await expect.poll(namespaces, { timeout: 30_000 }).not.toContain("of-this-run");
   });
 
-  test("a file or context that is not there is one clear line", async () => {
+  test("reports a missing kubeconfig file or context", async () => {
     const nowhere = openCluster({ kind: "named", kubeconfig: "/nowhere", context: "lab" });
     await expect(nowhere).rejects.toThrow("FENCELINE_TEST_KUBECONFIG: there is no file /nowhere");
     const other = openCluster({ kind: "named", kubeconfig: cluster.kubeconfig, context: "other" });
@@ -77,7 +77,7 @@ describe("a named cluster", () => {
   });
 });
 
-describe("a stray configuration", () => {
+describe("ambient Kubernetes configuration", () => {
   let home: string;
   let calls = 0;
   const trap = net.createServer((socket) => {
@@ -111,12 +111,12 @@ describe("a stray configuration", () => {
     rmSync(home, { recursive: true });
   });
 
-  test("is in no child's environment", async () => {
+  test("is removed from the environment of child processes", async () => {
     expect(await exec("env", [])).not.toMatch(/KUBECONFIG|KUBERNETES_/);
     expect(Object.keys(childEnvironment())).not.toContain("KUBECONFIG");
   });
 
-  test("is never read: only the test cluster is spoken to", async () => {
+  test("is ignored, so only the test cluster receives requests", async () => {
     const namespace = await cluster.namespace();
     await cluster.token({ namespace });
     expect(

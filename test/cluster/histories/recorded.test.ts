@@ -1,8 +1,8 @@
 /**
- * Histories of real coordinator processes on a real API server, recorded from outside while processes are killed and
- * stopped, proxies lose, hold and repeat writes, and the API server restarts. Judged by the checks of the simulation.
+ * Records client-side histories of real coordinators while processes are killed and paused, proxies drop, delay and
+ * duplicate writes, and the API server restarts. The simulation's invariant checks validate each history.
  *
- * One history per resource and episode; the resources of an episode go through it together.
+ * There is one history per resource and episode. All resources run through an episode concurrently.
  */
 import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -75,7 +75,7 @@ afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
 });
 
-/** An answer, or undefined where none came within the time of a patient caller. */
+/** Returns the response, or undefined on an error or timeout. */
 const answered = async (call: Promise<Answer>): Promise<Answer | undefined> => {
   const late = pause(10_000).then(() => undefined);
   return Promise.race([call.catch(() => undefined), late]);
@@ -88,7 +88,7 @@ const anyCaller = (): Caller => {
   return caller;
 };
 
-/** Somebody who acquires, renews, gives back or forgets to, and asks again whatever was not answered. */
+/** Runs a worker that acquires, renews and usually releases. It retries an acquire that gets no response. */
 const work = async (resource: string, history: HistoryEvent[], until: number): Promise<void> => {
   const now = () => performance.now();
   let past: { held: Held; me: HolderId } | undefined;
@@ -120,7 +120,7 @@ const work = async (resource: string, history: HistoryEvent[], until: number): P
       await pause(between(50, 700));
       if (!(await keep("renew", { held, me }))) break;
     }
-    // Whoever held it before comes late, and changes nothing.
+    // Send a late request from the previous attempt, which must not affect the new holder.
     if (past !== undefined) await keep(Math.random() < 0.5 ? "renew" : "release", past);
     if (Math.random() < 0.7) await keep("release", { held, me });
     past = { held, me };
@@ -129,7 +129,7 @@ const work = async (resource: string, history: HistoryEvent[], until: number): P
 
 const leaseWrites = { verb: "update", resource: "leases" } as const;
 
-/** What goes wrong while they work. Each leaves everything mended. */
+/** Faults to inject while the workers run. Each episode heals its fault before returning. */
 const episodes: Record<string, () => Promise<void>> = {
   async "a replica is killed and replaced"() {
     await pause(1_500);
@@ -138,14 +138,14 @@ const episodes: Record<string, () => Promise<void>> = {
     await victim.controller.kill();
     replicas = [await start(`histories-${randomUUID().slice(0, 8)}`), other];
   },
-  async "a replica is stopped beyond the lease, and goes on"() {
+  async "a replica is paused for longer than the lease duration"() {
     await pause(1_000);
     const child = replicas[0]?.controller.child;
     child?.kill("SIGSTOP");
     await pause(5_000);
     child?.kill("SIGCONT");
   },
-  async "answers to Lease writes get lost"() {
+  async "responses to Lease writes are lost"() {
     for (const { proxy } of replicas) proxy.loseAnswer(leaseWrites, { chance: 0.3 });
     await pause(episodeMs - 2_000);
     for (const { proxy } of replicas) proxy.heal();
@@ -167,7 +167,7 @@ const episodes: Record<string, () => Promise<void>> = {
   },
 };
 
-it("a hundred histories and more break no invariant", { timeout: 600_000 }, async () => {
+it("at least 100 recorded histories satisfy all invariants", { timeout: 600_000 }, async () => {
   let judged = 0;
   for (let round = 0; round < rounds; round += 1)
     for (const [name, happen] of Object.entries(episodes)) {

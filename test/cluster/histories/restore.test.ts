@@ -1,6 +1,6 @@
 /**
- * etcd goes back to a backup while holders live, under real coordinator processes. Behind a boundary that is told of
- * grants even an unnoticed restore is mended: that is shown beside PostgreSQL. Here nobody but a holder can testify.
+ * Restores etcd from a backup while a holder is alive, with real coordinator processes. A boundary that records grants
+ * also corrects an undetected restore (see the PostgreSQL tests). Without one, only a holder can reveal it.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startApi } from "../../harness/local-cluster/api.ts";
@@ -43,7 +43,7 @@ const slowly = { timeout: 90_000, interval: 300 };
 const jump = 2n ** 20n;
 const tokenOf = (answer: Answer): bigint => BigInt(heldBy(answer).token);
 
-/** Grants of `count` attempts that are given back; returns their tokens. */
+/** Acquires and releases `count` times and returns the tokens. */
 const pass = async (caller: Caller, resource: string, count: number): Promise<bigint[]> => {
   const tokens: bigint[] = [];
   for (let round = 0; round < count; round += 1) {
@@ -55,7 +55,7 @@ const pass = async (caller: Caller, resource: string, count: number): Promise<bi
   return tokens;
 };
 
-/** Acquires until somebody grants: a restore is followed by a time in which nothing is granted. */
+/** Retries until granted, because grants are paused for a while after a restore. */
 const granted = async (caller: Caller, resource: string): Promise<Answer> => {
   let answer: Answer | undefined;
   await expect
@@ -64,18 +64,18 @@ const granted = async (caller: Caller, resource: string): Promise<Answer> => {
       return answer?.status;
     }, slowly)
     .toBe(200);
-  if (answer === undefined) throw new Error("no answer");
+  if (answer === undefined) throw new Error("acquire returned no response");
   return answer;
 };
 
-/** The holder of a token that the restored world knows nothing of. */
+/** A holder whose token was issued after the backup. */
 interface Survivor {
   caller: Caller;
   held: Held;
   before: bigint[];
 }
 
-/** Backup at some token, four grants more, the last of which lives on; then everything goes back to the backup. */
+/** Takes a backup, makes four more grants, keeps the last one held and restores the backup. */
 const history = async (
   controller: Controller | undefined,
   resource: string,
@@ -92,8 +92,8 @@ const history = async (
   return { caller: bob, held: heldBy(last), before: [...early, ...late, tokenOf(last)] };
 };
 
-describe("etcd goes back to a backup while a holder lives", () => {
-  it("noticed by the watches of two replicas: no token is given again, and the old holder is told", {
+describe("etcd restore with a live holder", () => {
+  it("running replicas detect the restore, reissue no token and report the loss to the old holder", {
     timeout: 180_000,
   }, async () => {
     const [a, b] = await start("restore-a", "restore-b");
@@ -103,7 +103,7 @@ describe("etcd goes back to a backup while a holder lives", () => {
     const carol = await call(b, resource, "carol");
     const next = tokenOf(await granted(carol, resource));
     expect(next).toBeGreaterThan(highest + jump);
-    // The one that holds 6 shares it with nobody: for the restored Lease it never held anything.
+    // The restored Lease has no record of the holder of token 6, so its renewal fails.
     await expect
       .poll(async () => (await caller.renew(resource, held).catch(() => undefined))?.body["code"], slowly)
       .toBe("lost");
@@ -116,7 +116,7 @@ describe("etcd goes back to a backup while a holder lives", () => {
       .toBeGreaterThan(highest + jump);
   });
 
-  it("unnoticed, as nobody ran: the renewal of the living holder reports the higher token, before anything is granted", {
+  it("a renewal before the next grant reveals a restore that happened while no replica was running", {
     timeout: 180_000,
   }, async () => {
     const [old] = await start("forgot-old");
@@ -134,7 +134,7 @@ describe("etcd goes back to a backup while a holder lives", () => {
     const carol = await call(fresh, resource, "carol");
     const grant = await granted(carol, resource);
     expect(tokenOf(grant)).toBeGreaterThan(highest + jump);
-    // And never below again: not by the credit that the restored Lease carried either.
+    // Later grants must not use the token range reserved in the restored Lease.
     await carol.release(resource, heldBy(grant));
     for (const token of await pass(bob, resource, 3)) expect(token).toBeGreaterThan(tokenOf(grant));
   });

@@ -1,4 +1,4 @@
-/** Two replicas are replaced, one after the other, while a hundred holders renew and others come and go. */
+/** Replaces two replicas in turn while 100 holders renew and other clients acquire and release. */
 import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -100,11 +100,11 @@ const leader = async (): Promise<string> => {
   return (await cluster.kubectl(args)).split("/")[0] ?? "";
 };
 
-/** Whether it ever led. Who leads just now says too little: between two leaders nobody does, and then it may be this one. */
+/** Whether the replica was ever the leader. Checking the current leader would race with an election. */
 const hasLed = ({ controller }: Replica): boolean =>
   controller.log.some((line) => line.includes('"msg":"leading"'));
 
-/** What only the leader writes. */
+/** Counts the writes that only a leader makes. */
 const leaderWrites = ({ proxy }: Replica): number => {
   const { "update fencedresources/status": status = 0, "create events": events = 0 } = proxy.writes();
   return status + events;
@@ -120,7 +120,7 @@ const contend = async (caller: Caller, name: string, stop: AbortSignal) => {
   while (!stop.aborted || (tokens.length === 0 && strange.length === 0)) {
     const started = performance.now();
     const answer = await caller.acquire(`${namespace}/${name}`, { attempt }).catch(() => undefined);
-    // A connection that broke under a replaced replica, and what says "ask again", is no failure.
+    // Connection errors and 503 responses are expected during a rollout and are retried.
     if (answer === undefined || answer.status === 503) retries += 1;
     else if (answer.status === 200) {
       tokens.push(BigInt(heldBy(answer).token));
@@ -139,7 +139,7 @@ const contend = async (caller: Caller, name: string, stop: AbortSignal) => {
 };
 
 describe("a rolling update", () => {
-  it("changes no owner, loses no lease, and fails no renewal for good", { timeout: 420_000 }, async () => {
+  it("keeps every holder and lease, with no permanent renewal failure", { timeout: 420_000 }, async () => {
     const caFile = serving[0]?.controller.caFile ?? "";
     const http = makeHttpClient({
       server: front.server,
@@ -153,7 +153,7 @@ describe("a rolling update", () => {
       random: systemRandom,
       log: silentLogger,
     });
-    // A few at a time: all hundred, the front and the proxies are this one process, and at once they starve each other.
+    // Limit concurrency: the holders, load balancer and proxies share this process and would starve each other.
     const limited = makeLimitEach(5);
     const holds = await Promise.all(
       names("held", holders).map((name) =>
@@ -181,7 +181,7 @@ describe("a rolling update", () => {
       contend(caller, `busy-${index % contended}`, stop.signal),
     );
 
-    // The leader first: its work moves. Then one that leads nothing.
+    // Replace the leader first to force a failover, then the other replica.
     const first = await leader();
     serving.sort((a) => (a.controller.replica === first ? -1 : 1));
     for (const [index, old] of [...serving].entries()) {
@@ -196,13 +196,14 @@ describe("a rolling update", () => {
       await expect.poll(connection, { timeout: 60_000 }).toBe("close");
       expect(await stopped).toBe(0);
       await direct.close();
-      expect(hasLed(old) || leaderWrites(old) === 0, "a standby on its way out does no leader's work").toBe(
-        true,
-      );
+      expect(
+        hasLed(old) || leaderWrites(old) === 0,
+        "a terminating standby must not write status or events",
+      ).toBe(true);
       front.remove(old.controller);
       serving[index] = next;
     }
-    // Everybody renews through the new ones.
+    // Wait until every holder has renewed through the new replicas.
     const rolled = new Date().toISOString();
     const leases = async () => {
       const text = await cluster.kubectl(["get", "leases", "-n", namespace, "-o", "json"]);
@@ -225,7 +226,7 @@ describe("a rolling update", () => {
     stop.abort();
     const results = await Promise.all(load);
     expect(ended).toEqual([]);
-    // One of so many may be in doubt at any moment, for a renewal that is late; what is lost is never held again.
+    // A late renewal can make a holder briefly uncertain. Polling hides no loss, because lost is a final state.
     for (const holding of held)
       await expect
         .poll(() => holding.view(), { timeout: 60_000 })

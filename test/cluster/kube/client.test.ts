@@ -34,7 +34,7 @@ const lease = async (
 };
 
 describe("writes on a real API server", () => {
-  it("says ok, exists, conflict, gone and refused, and counts each by verb, resource and code", async () => {
+  it("reports each write outcome and counts requests by verb, resource and code", async () => {
     await using test = connect();
     const { client, counts } = test;
     const namespace = await cluster.namespace("client");
@@ -69,7 +69,7 @@ describe("writes on a real API server", () => {
       outcome: "gone",
     });
     expect(await client.get(leaseKind, ref)).toEqual({ outcome: "absent" });
-    // The PUT with uid on a Lease that is gone is a conflict, and makes nothing.
+    // A PUT with the UID of a deleted Lease conflicts instead of recreating it.
     expect(await client.update(leaseKind, held)).toMatchObject({ outcome: "conflict" });
     expect(await client.get(leaseKind, ref)).toEqual({ outcome: "absent" });
 
@@ -103,7 +103,7 @@ describe("writes on a real API server", () => {
     expect(counts.filter((count) => count.startsWith("update"))).toEqual([]);
   });
 
-  it("keeps what others put into the metadata of a Lease", async () => {
+  it("preserves Lease metadata set by other clients", async () => {
     await using test = connect();
     const { client } = test;
     const namespace = await cluster.namespace("client");

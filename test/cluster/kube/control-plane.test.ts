@@ -9,7 +9,7 @@ import { type Connection, created, direct, follow, scribble, untilLevel } from "
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-describe("a control plane that breaks", () => {
+describe("reflector under control plane faults", () => {
   let lab: Lab;
   beforeAll(async () => {
     lab = await startApi();
@@ -31,7 +31,7 @@ describe("a control plane that breaks", () => {
     };
   };
 
-  it("API server killed and started ten times", { timeout: 180_000 }, async () => {
+  it("resyncs after ten API server crashes", { timeout: 180_000 }, async () => {
     await using connection = direct(lab);
     await using writer = direct(lab);
     const { namespace, follower, asked } = await setup(connection);
@@ -42,7 +42,7 @@ describe("a control plane that breaks", () => {
     for (let round = 0; round < 10; round++) {
       await lab.apiserver.kill();
       await lab.apiserver.start();
-      // A write that follows at once: what the reflector must not miss.
+      // Write immediately after the restart to check that the reflector does not miss it.
       lease = created(
         await writer.client.update(leaseKind, { ...lease, spec: { holderIdentity: `user:a/${round}` } }),
       );
@@ -50,11 +50,11 @@ describe("a control plane that breaks", () => {
     const seconds = await untilLevel(follower, writer.client, namespace, 15_000);
     expect(asked() - before).toBeLessThanOrEqual(30 * Math.ceil((performance.now() - start) / 60_000));
     console.log(
-      `level ${seconds.toFixed(1)} s after the last of ten restarts, ${asked() - before} list and watch requests`,
+      `synced ${seconds.toFixed(1)} s after the last of ten restarts, ${asked() - before} list and watch requests`,
     );
   });
 
-  it("etcd paused for 10 s", { timeout: 240_000 }, async () => {
+  it("resyncs after etcd is paused for 10 s", { timeout: 240_000 }, async () => {
     await using connection = direct(lab);
     await using writer = direct(lab);
     const { namespace, follower } = await setup(connection);
@@ -75,7 +75,7 @@ describe("a control plane that breaks", () => {
     await untilLevel(follower, writer.client, namespace, 40_000);
   });
 
-  it("etcd restored from a snapshot: history goes back, and the cache with it", {
+  it("rolls the cache back after etcd is restored from a snapshot", {
     timeout: 90_000,
   }, async () => {
     await using connection = direct(lab);
@@ -96,7 +96,9 @@ describe("a control plane that breaks", () => {
     await untilLevel(follower, writer.client, namespace, 5_000);
   });
 
-  it("etcd alone restored, the API server left alive and restarted later", { timeout: 120_000 }, async () => {
+  it("resyncs when etcd is restored under a running API server that restarts later", {
+    timeout: 120_000,
+  }, async () => {
     await using connection = direct(lab);
     await using writer = direct(lab);
     const { namespace, follower } = await setup(connection);
@@ -109,7 +111,7 @@ describe("a control plane that breaks", () => {
     await rm(data, { recursive: true });
     await cp(snapshot, data, { recursive: true });
     await lab.etcd.start();
-    // Whatever this API server shows now, the cache shows the same.
+    // The cache must match the API server, even if the server's own state is stale.
     await untilLevel(follower, writer.client, namespace, 45_000);
     await lab.apiserver.kill();
     await lab.apiserver.start();

@@ -9,7 +9,7 @@ import { changedKubeconfig, connect, type KubeconfigChange } from "./world.ts";
 const cluster = sharedCluster();
 const changed = (change: KubeconfigChange) => changedKubeconfig(cluster, change);
 
-describe("a real API server that cannot be used is one line of error", () => {
+describe("reports an unusable API server with a one-line error", () => {
   const plain = createServer((_request, response) => response.end("hello"));
   afterAll(() => plain.close());
   const plainPort = async () => {
@@ -21,7 +21,7 @@ describe("a real API server that cannot be used is one line of error", () => {
 
   it.each<[string, () => string | Promise<string>, string, RegExp]>([
     [
-      "no rights",
+      "missing permissions",
       () => cluster.credentials("alice"),
       "forbidden",
       /User "alice" cannot list resource "leases"/,
@@ -77,7 +77,7 @@ describe("a real API server that cannot be used is one line of error", () => {
       /does not speak TLS/,
     ],
     [
-      "something that is no API server",
+      "a server that is not an API server",
       async () => changed({ cluster: { server: `http://127.0.0.1:${await plainPort()}` }, user: {} }),
       "bad_answer",
       /cannot parse the response/,
@@ -85,7 +85,7 @@ describe("a real API server that cannot be used is one line of error", () => {
   ])("%s", async (_name, config, code, line) => {
     await using connection = connect(await config(), { context: cluster.context });
     const error = await connection.client.list(leaseKind, { namespace: "default" }).then(
-      () => expect.unreachable("it was listed"),
+      () => expect.unreachable("expected the list request to fail"),
       (error: Error) => error,
     );
     expect(error).toMatchObject({ code });

@@ -9,7 +9,7 @@ const list = { verb: "list" } as const;
 const page = { verb: "list", path: /continue=/ } as const;
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** What is broken before the reflector starts, and what happens a second later. */
+/** Faults injected before the reflector starts. A returned function is called one second later. */
 const faults: [name: string, fault: (proxy: HttpProxy) => (() => unknown) | void][] = [
   [
     "cut in the middle",
@@ -48,10 +48,10 @@ const faults: [name: string, fault: (proxy: HttpProxy) => (() => unknown) | void
     },
   ],
   ["delayed", (proxy) => void proxy.wire.delay(100, { jitterMs: 100 })],
-  ["throttled below a page in the time limit", (proxy) => void proxy.wire.throttle(40_000)],
+  ["throttled so that a full page times out", (proxy) => void proxy.wire.throttle(40_000)],
   ["truncated", (proxy) => void proxy.truncate(list, {}, { times: 2 })],
   ["truncated on a later page", (proxy) => void proxy.truncate(page, {}, { times: 2 })],
-  ["truncated, with an end in order", (proxy) => void proxy.truncate(list, { end: "clean" }, { times: 2 })],
+  ["truncated with a clean close", (proxy) => void proxy.truncate(list, { end: "clean" }, { times: 2 })],
   ["410 on a later page", (proxy) => void proxy.answer(page, { status: 410 }, { times: 2 })],
   ["410", (proxy) => void proxy.answer(list, { status: 410 }, { times: 2 })],
   ["429", (proxy) => void proxy.answer(list, { status: 429 }, { times: 2 })],
@@ -60,7 +60,7 @@ const faults: [name: string, fault: (proxy: HttpProxy) => (() => unknown) | void
   ["403", (proxy) => void proxy.answer(list, { status: 403 }, { times: 2 })],
 ];
 
-describe.concurrent("a list on a real API server is whole in the end", () => {
+describe.concurrent("a list on a real API server eventually completes", () => {
   let namespace: string;
   beforeAll(async () => {
     namespace = await cluster.namespace("list");

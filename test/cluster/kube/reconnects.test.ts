@@ -10,7 +10,7 @@ const cluster = sharedCluster();
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc") as () => void;
 
-/** Back-off in a thousandth of its time: what is counted here is reconnects, not minutes. */
+/** Runs backoff 1,000 times faster, because only the number of reconnects matters. */
 const hasty: Clock = { ...systemClock, sleep: (ms, signal) => systemClock.sleep(ms / 1000, signal) };
 
 const rounds = process.env["FENCELINE_LONG"] ? 10_000 : 1_000;
@@ -42,7 +42,7 @@ it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, asy
   await untilLevel(follower, server.client, namespace, 30_000);
   expect(follower.reflector.stats().interruptions).toBeGreaterThanOrEqual(rounds);
   expect(through.proxy.wire.connections()).toBeLessThanOrEqual(4);
-  // The first tenth is warm-up: code, pools, the proxy's own.
+  // The first sample is the baseline, taken after the JIT, connection pools and proxy have warmed up.
   const [warm = 0, ...later] = heap;
   console.log(`heap in MiB at each tenth: ${heap.map((mib) => mib.toFixed(1)).join(" ")}`);
   expect(Math.min(...later.slice(-3))).toBeLessThan(warm + 3);

@@ -19,7 +19,7 @@ const wire =
     await pause(ms);
     await broken.heal();
   };
-/** A fault that waits for the next watch. */
+/** Injects a fault into the next watch request and forces a reconnect. */
 const next =
   (fault: (proxy: HttpProxy) => unknown): Break =>
   async (proxy, change) => {
@@ -59,7 +59,7 @@ const faults: [name: string, fault: Break, boundMs: number][] = [
     10_000,
   ],
   [
-    "half a line, then an end in order",
+    "half a line, then a clean close",
     next((proxy) => proxy.truncate(watch, { afterLines: 1, end: "clean" }, { times: 1 })),
     10_000,
   ],
@@ -123,8 +123,10 @@ describe.concurrent("a watch on a real API server misses nothing", () => {
   });
 });
 
-describe.concurrent("a watch that fell silent", () => {
-  it("is known by the end that does not come, within 35 s, and made good", { timeout: 90_000 }, async () => {
+describe.concurrent("a stalled watch", () => {
+  it("is detected when the server does not end it within 35 s, then recovers", {
+    timeout: 90_000,
+  }, async () => {
     await using server = direct(cluster);
     await using through = await startProxy(cluster);
     const namespace = await cluster.namespace("silence");
@@ -156,8 +158,8 @@ const grant = async (namespace: string, account: string) => {
   return cluster.token({ namespace, sa: account });
 };
 
-describe.concurrent("a token that is rotated", () => {
-  it("counts from the next request on; the cache stays synced when the old one dies", {
+describe.concurrent("bearer token rotation", () => {
+  it("uses the new token for the next request and stays synced when the old one is revoked", {
     timeout: 60_000,
   }, async () => {
     await using server = direct(cluster);
@@ -177,7 +179,7 @@ describe.concurrent("a token that is rotated", () => {
       expect(await rotating.client.list(leaseKind, { namespace })).toMatchObject({ items: [] });
     await scribble(server.client, namespace);
     await untilLevel(follower, server.client, namespace, 5_000);
-    // Past the life of the watch that was opened with the old token.
+    // Wait until the watch opened with the old bearer token has ended.
     const watches = () => rotating.counts.filter(({ verb }) => verb === "watch").length;
     const before = watches();
     await vi.waitFor(() => expect(watches()).toBeGreaterThan(before), { timeout: 40_000, interval: 500 });
@@ -185,7 +187,8 @@ describe.concurrent("a token that is rotated", () => {
     await untilLevel(follower, server.client, namespace, 5_000);
     expect(rotating.counts.filter(({ code }) => code === "401")).toEqual([]);
     expect(follower.interruptions).toEqual([]);
-    // Ours three, and the reflector's first: each watch ended with a bookmark, so that none had to be verified.
+    // Three lists from this test and the reflector's initial one. Watches that end with a bookmark need no
+    // verification.
     expect(rotating.counts.filter(({ verb }) => verb === "list")).toHaveLength(4);
   });
 });

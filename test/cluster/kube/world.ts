@@ -39,11 +39,11 @@ export const connect = (path: string, options: { context?: string; timeoutMs?: n
   };
 };
 
-/** The API server itself, with nothing in between. */
+/** Connects to the API server without a proxy. */
 export const direct = (cluster: Cluster): Connection =>
   connect(cluster.kubeconfig, { context: cluster.context });
 
-/** A proxy of one's own before the API server, and a connection through it. */
+/** Starts a dedicated fault proxy for the API server and connects through it. */
 export const startProxy = async (
   cluster: Cluster,
   options: { timeoutMs?: number } = {},
@@ -84,7 +84,7 @@ const folder = mkdtempSync(join(tmpdir(), "fenceline-kube-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 const temporary = (): string => join(folder, randomUUID());
 
-/** The cluster's own kubeconfig with something changed in it. */
+/** Writes a modified copy of the cluster's kubeconfig and returns its path. */
 export const changedKubeconfig = (cluster: Cluster, change: KubeconfigChange): string => {
   const config = parse(readFileSync(cluster.kubeconfig, "utf8")) as Kubeconfig;
   Object.assign(config.clusters[0]?.cluster ?? {}, change.cluster);
@@ -96,7 +96,7 @@ export const changedKubeconfig = (cluster: Cluster, change: KubeconfigChange): s
 
 export interface Follower extends AsyncDisposable {
   reflector: Reflector<LeaseObject>;
-  /** What the changes add up to. */
+  /** State reconstructed from the change notifications. */
   told: Map<string, string>;
   interruptions: string[];
   regressions: () => number;
@@ -105,7 +105,7 @@ export interface Follower extends AsyncDisposable {
 const stateOf = ({ metadata, spec }: LeaseObject) =>
   [metadata.uid, metadata.resourceVersion, spec.holderIdentity].join(" ");
 
-/** Follows the Leases of one namespace, and checks that each change leads on from what was told before. */
+/** Watches the Leases of one namespace and checks that each notification is consistent with the previous ones. */
 export const follow = (
   transport: Transport,
   namespace: string,
@@ -124,7 +124,8 @@ export const follow = (
     log: silentLogger,
     onChange: (change) => {
       const { name } = change.object.metadata;
-      if ((change.type === "added") === told.has(name)) throw new Error(`${change.type} does not follow`);
+      if ((change.type === "added") === told.has(name))
+        throw new Error(`${change.type} event for ${name} contradicts earlier events`);
       if (change.type === "deleted") told.delete(name);
       else told.set(name, stateOf(change.object));
     },
@@ -150,7 +151,7 @@ const stored = async (client: KubeClient, namespace: string): Promise<Map<string
   return new Map(items.map((lease) => [lease.metadata.name, stateOf(lease)]));
 };
 
-/** Waits until the cache, and all that was told, equals a fresh list: nothing was missed. Returns the seconds it took. */
+/** Waits until both the cache and the notified state equal a fresh list. Returns the elapsed seconds. */
 export const untilLevel = async (
   { reflector, told }: Follower,
   client: KubeClient,
@@ -172,13 +173,13 @@ export const untilLevel = async (
   return (performance.now() - start) / 1000;
 };
 
-/** What a write that must succeed stored. */
+/** Returns the stored object, or throws if the write failed. */
 export const created = <T>(result: WriteResult<T>): T => {
   if (result.outcome !== "ok") throw new Error(`${result.outcome}: ${result.message}`);
   return result.object;
 };
 
-/** A bit of everything: made, changed, removed, removed and made again. */
+/** Creates, updates, deletes and recreates Leases. */
 export const scribble = async (client: KubeClient, namespace: string): Promise<void> => {
   const id = randomUUID().slice(0, 8);
   const make = async (name: string) =>

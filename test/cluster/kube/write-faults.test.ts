@@ -9,27 +9,27 @@ const cluster = sharedCluster();
 const write = { verb: "update", resource: "leases" } as const;
 const once = { times: 1 };
 
-/** What breaks a write, what the client says of it, and what became of it. */
+/** Each fault, the outcome that the client reports, and whether the write was applied. */
 const faults: [name: string, fault: (proxy: HttpProxy) => unknown, outcome: string, applied: boolean][] = [
-  ["nothing", () => {}, "ok", true],
+  ["no fault", () => {}, "ok", true],
   ["reset before it arrives", (proxy) => proxy.drop(write, once), "unknown", false],
-  ["applied, the answer lost", (proxy) => proxy.loseAnswer(write, once), "unknown", true],
-  ["applied, half an answer", (proxy) => proxy.truncate(write, {}, once), "unknown", true],
+  ["applied, response lost", (proxy) => proxy.loseAnswer(write, once), "unknown", true],
+  ["applied, response truncated", (proxy) => proxy.truncate(write, {}, once), "unknown", true],
   [
-    "applied, half an answer in order",
+    "applied, response truncated with a clean close",
     (proxy) => proxy.truncate(write, { end: "clean" }, once),
     "unknown",
     true,
   ],
-  ["applied, the answer late", (proxy) => proxy.delay(write, { afterMs: 4_000 }, once), "unknown", true],
-  // The second finds what the first made: true, and read again by whoever wrote.
+  ["applied, response timed out", (proxy) => proxy.delay(write, { afterMs: 4_000 }, once), "unknown", true],
+  // The duplicate conflicts with the first write. Callers read the object again after a conflict.
   ["sent twice", (proxy) => proxy.duplicate(write, once), "conflict", true],
   ["429", (proxy) => proxy.answer(write, { status: 429 }, once), "unavailable", false],
   ["500", (proxy) => proxy.answer(write, { status: 500 }, once), "unknown", false],
   ["410", (proxy) => proxy.answer(write, { status: 410 }, once), "gone", false],
   ["a black hole", (proxy) => proxy.wire.halfOpen(), "unknown", false],
-  ["a black hole on the way there", (proxy) => proxy.wire.halfOpen("up"), "unknown", false],
-  ["a black hole on the way back", (proxy) => proxy.wire.halfOpen("down"), "unknown", true],
+  ["a black hole for requests", (proxy) => proxy.wire.halfOpen("up"), "unknown", false],
+  ["a black hole for responses", (proxy) => proxy.wire.halfOpen("down"), "unknown", true],
   ["delay within the time limit", (proxy) => proxy.wire.delay(200, { jitterMs: 100 }), "ok", true],
   ["throttling within the time limit", (proxy) => proxy.wire.throttle(20_000), "ok", true],
   [
@@ -43,20 +43,20 @@ const faults: [name: string, fault: (proxy: HttpProxy) => unknown, outcome: stri
   ],
 ];
 
-describe.concurrent("a write on a real API server says what is known of it", () => {
+describe.concurrent("write outcomes under network faults on a real API server", () => {
   it.each(faults)("%s", async (_name, fault, outcome, applied) => {
     await using server = direct(cluster);
     await using through = await startProxy(cluster, { timeoutMs: 2_000 });
     const namespace = await cluster.namespace("write");
     const metadata = { name: "orders", namespace };
     const object = created(await through.client.create(leaseKind, { metadata, spec: {} }));
-    // The connection that was just used is idle from the next turn on: then the write goes out on it.
+    // Wait for the connection to become idle, so that the write reuses it.
     await settle();
     fault(through.proxy);
     const spec = { holderIdentity: "user:a/1" };
     const result = await through.client.update(leaseKind, { ...object, spec });
     expect(result).toMatchObject({ outcome });
-    // A write is never sent again by itself: what the proxy doubled is all there is.
+    // The client never retries a write automatically.
     expect(through.counts.filter(({ verb }) => verb === "update")).toHaveLength(1);
     await vi.waitFor(
       async () => {
@@ -65,7 +65,7 @@ describe.concurrent("a write on a real API server says what is known of it", () 
       },
       { timeout: 20_000 },
     );
-    // And the connection is good again afterwards.
+    // The connection recovers once the fault is healed.
     through.proxy.heal();
     await vi.waitFor(
       async () => expect(await through.client.get(leaseKind, metadata)).toMatchObject({ outcome: "found" }),

@@ -1,4 +1,4 @@
-/** The administrator's way to the API server, with a fault proxy in between that counts. */
+/** An administrator connection to the API server through a fault proxy that counts requests. */
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { type HttpProxy, startHttpProxy } from "../../harness/fault-proxy/http.t
 export interface Connection extends AsyncDisposable {
   client: KubeClient;
   proxy: HttpProxy;
-  /** Path of a kubeconfig that leads through the proxy. */
+  /** Path of a kubeconfig that points at the proxy. */
   kubeconfig: string;
 }
 

@@ -37,7 +37,7 @@ const subjects = (namespace: string): { orders: Subject; pod: Subject } => ({
 const inTime = () => AbortSignal.timeout(30_000);
 
 describe("events on a real API server", () => {
-  it("show a hand-over in kubectl get events", async () => {
+  it("shows an ownership transfer in kubectl get events", async () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders, pod } = subjects(namespace);
@@ -65,7 +65,7 @@ describe("events on a real API server", () => {
     expect(table).toMatch(/Normal +TokenGranted +pod\/worker-1 +pod worker-1 holds token 43/);
   });
 
-  it("that repeat are one object with a growing count", async () => {
+  it("aggregates repeated events into one object with a count", async () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders } = subjects(namespace);
@@ -89,7 +89,7 @@ describe("events on a real API server", () => {
     expect(await cluster.kubectl(["events", "-n", namespace])).toMatch(/\(x7 over .*\)/);
   });
 
-  it("with the longest note are taken, and those that are refused are counted and hinder nobody", async () => {
+  it("truncates long notes, and counts rejected events without blocking others", async () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders } = subjects(namespace);
@@ -105,7 +105,7 @@ describe("events on a real API server", () => {
     expect(await cluster.kubectl(["get", "events", "-n", namespace])).toContain("€€€…");
   });
 
-  it("that were written without an answer are not written twice", async () => {
+  it("does not duplicate an event whose response was lost", async () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders } = subjects(namespace);

@@ -43,7 +43,7 @@ const holder = async (namespace: string): Promise<string> =>
     .catch(() => "");
 
 describe("leader election between processes", () => {
-  it("one of two leads, as kubectl get lease shows; when it is killed the other takes over", async () => {
+  it("elects one of two candidates and fails over when it is killed", async () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("leader");
     const all = ["one", "two"].map((name) => start(connection.kubeconfig, namespace, name, 6));
@@ -52,7 +52,7 @@ describe("leader election between processes", () => {
     await expect.poll(leading, { timeout: 10_000 }).toBeDefined();
     const leader = leading();
     const other = all.find((candidate) => candidate !== leader);
-    if (!leader || !other) throw new Error("nobody said that it leads");
+    if (!leader || !other) throw new Error("no candidate logged that it became the leader");
     expect(await cluster.kubectl(["get", "lease", "leader", "-n", namespace])).toMatch(
       new RegExp(`NAME +HOLDER +AGE\\nleader +${leader.identity} `),
     );
@@ -65,7 +65,7 @@ describe("leader election between processes", () => {
     expect(await holder(namespace)).toBe("");
   });
 
-  it("a standby's SIGTERM writes nothing, and leaves the leader as it is", async () => {
+  it("a standby writes nothing on SIGTERM and does not affect the leader", async () => {
     await using ofLeader = await connect(cluster);
     await using ofStandby = await connect(cluster);
     const namespace = await cluster.namespace("leader");
@@ -81,7 +81,7 @@ describe("leader election between processes", () => {
     expect(ofStandby.proxy.counts()).toEqual({ "get leases": expect.any(Number) });
     expect(await holder(namespace)).toBe("leader");
 
-    // The leader's own gives the Lease back with one write.
+    // On SIGTERM the leader releases the Lease with one write.
     const before = ofLeader.proxy.total({ verb: "update", resource: "leases" });
     expect(await leader.end("SIGTERM")).toBe(0);
     expect(await holder(namespace)).toBe("");

@@ -18,7 +18,7 @@ collectOnFailure(() => lab);
 
 const durationSeconds = 6;
 
-/** Candidates in this process, and a watch over how many of them lead. */
+/** Runs candidates in this process and tracks the maximum number of concurrent leaders. */
 const race = (connections: readonly Connection[], namespace: string) => {
   const stop = new AbortController();
   let working = 0;
@@ -52,7 +52,7 @@ const race = (connections: readonly Connection[], namespace: string) => {
 };
 
 describe("leader election through an outage", () => {
-  it("stops when the API server is away for longer than a term, and one leads when it is back", async () => {
+  it("stops leading during an outage longer than the lease duration and elects one leader afterwards", async () => {
     await using one = await connect(lab);
     await using two = await connect(lab);
     const namespace = await lab.namespace("outage");
@@ -69,7 +69,7 @@ describe("leader election through an outage", () => {
     expect(lease).toMatchObject({ outcome: "found", object: { spec: { holderIdentity: "" } } });
   });
 
-  it("hands over when only the leader is cut off, and the one that comes back does not lead beside it", async () => {
+  it("fails over from a partitioned leader, which rejoins as a standby", async () => {
     await using one = await connect(lab);
     await using two = await connect(lab);
     const namespace = await lab.namespace("outage");
@@ -90,7 +90,7 @@ describe("leader election through an outage", () => {
     expect(most()).toBe(1);
   });
 
-  it("a renewal that was applied without an answer costs nothing: the same one goes on", async () => {
+  it("keeps the leader when the response to a renewal is lost", async () => {
     await using only = await connect(lab);
     const namespace = await lab.namespace("outage");
     const { leader, most, end } = race([only], namespace);

@@ -17,7 +17,7 @@ beforeAll(async () => {
     { who: "cluster administrator", as: [] },
     { who: "administrator of the namespace", as: await bound(cluster, ns, "admin") },
   ];
-  // The usual roles know nothing of Leases: with the right, the policy is what is left.
+  // Grant Lease permissions explicitly, so that denials come from the policy and not RBAC.
   const anything = ["--verb=*", "--resource=leases.coordination.k8s.io"];
   await cluster.kubectl(["create", "role", "leases", "-n", ns, ...anything]);
   const admin = `admin-of-${ns}`;
@@ -49,7 +49,7 @@ const read = async (): Promise<LeaseBody & { metadata: { uid: string } }> =>
   JSON.parse(await cluster.kubectl(["get", "lease", `fenceline-${name}`, "-n", ns, "-o", "json"]));
 const path = () => `/apis/coordination.k8s.io/v1/namespaces/${ns}/leases/fenceline-${name}`;
 
-/** A Lease of ours that granted `token` to `holder`. */
+/** Creates a Fenceline Lease that has granted `token` to `holder`. */
 const granted = async (token: string, holder = "pod:a/1") => {
   await create(lease(ns, name));
   const { metadata } = await read();
@@ -59,8 +59,8 @@ const granted = async (token: string, holder = "pod:a/1") => {
 
 const ours = `Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release`;
 
-describe("everybody else", () => {
-  test("may not make one", async () => {
+describe("users other than Fenceline", () => {
+  test("may not create a Fenceline Lease", async () => {
     for (const { as } of people)
       expect(
         await refusal(create(lease(ns, name, { notes: { [leaseAnnotations.resource]: name } }), as)),
@@ -99,13 +99,13 @@ describe("everybody else", () => {
       expect(await refusal(merge({ metadata: { labels: { [resourceLabel]: name } } }, as))).toContain(ours);
   });
 
-  test("may write back what they read, as a migration of the storage does", async () => {
+  test("may write a Lease back unchanged, as storage migration does", async () => {
     const before = await granted("42");
     await replace(before, []);
     expect((await read()).metadata.resourceVersion).toBe(before.metadata.resourceVersion);
   });
 
-  test("may delete one, in the foreground too, and many at once", async () => {
+  test("may delete Leases individually, in the foreground or as a collection", async () => {
     await granted("42");
     await cluster.kubectl(["delete", "lease", `fenceline-${name}`, "-n", ns, ...(people[1]?.as ?? [])]);
     await granted("43");
@@ -124,8 +124,8 @@ describe("everybody else", () => {
   });
 });
 
-describe("Fenceline itself", () => {
-  test("make one only without holder and token", async () => {
+describe("Fenceline's service account", () => {
+  test("may create a Lease only without a holder or token", async () => {
     const empty =
       "a Lease of a fenced resource starts without a holder and without a token: create it empty, then acquire";
     expect(await refusal(create(lease(ns, name, { holder: "pod:a/1" })))).toContain(empty);
@@ -138,20 +138,20 @@ describe("Fenceline itself", () => {
     ["128", "9"],
     ["9223372036854775807", "9223372036854775806"],
     ["9007199254740993", "9007199254740992"],
-  ])("never lower a token from %s to %s", async (from, to) => {
+  ])("may not lower a token from %s to %s", async (from, to) => {
     const { metadata } = await granted(from);
     expect(await refusal(merge({ metadata: { annotations: credit(metadata.uid, to) } }))).toContain(
       `${leaseAnnotations.token} cannot decrease from ${from} to ${to}: tokens must keep increasing`,
     );
   });
 
-  test("raise it to the end of the range", async () => {
+  test("may raise a token to the maximum", async () => {
     const { metadata } = await granted("9223372036854775806");
     await merge({ metadata: { annotations: credit(metadata.uid, "9223372036854775807") } });
     expect((await read()).metadata.annotations?.[leaseAnnotations.token]).toBe("9223372036854775807");
   });
 
-  test("never take the token out, nor all annotations", async () => {
+  test("may not remove the token or all annotations", async () => {
     await granted("42");
     const message = `${leaseAnnotations.token} cannot decrease from 42 to nothing: tokens must keep increasing`;
     expect(await refusal(merge({ metadata: { annotations: { [leaseAnnotations.token]: null } } }))).toContain(
@@ -160,7 +160,7 @@ describe("Fenceline itself", () => {
     expect(await refusal(merge({ metadata: { annotations: null } }))).toContain("is immutable");
   });
 
-  test("never change whose credit it is", async () => {
+  test("may not change the credit-uid annotation", async () => {
     await granted("42");
     const message = `${leaseAnnotations.creditUid} is immutable`;
     expect(
@@ -171,10 +171,10 @@ describe("Fenceline itself", () => {
     ).toContain(message);
   });
 
-  test("never take the label off, nor change it", async () => {
+  test("may not remove or change the resource label", async () => {
     await granted("42");
     const message = `the label ${resourceLabel} is immutable: delete the Lease instead`;
-    // Two policies refuse this, and the API server tells of whichever it asked first.
+    // Two policies deny this, and the API server reports the one it evaluates first.
     const outside = `Fenceline writes only Leases with the label ${resourceLabel}`;
     const taken = await refusal(merge({ metadata: { labels: null } }));
     expect([message, outside].filter((text) => taken.includes(text))).not.toEqual([]);
@@ -182,7 +182,7 @@ describe("Fenceline itself", () => {
   });
 
   test.each(["-1", "042", "1e3", "+7", " 7", "0x10", "seven", "9223372036854775808", "99999999999999999999"])(
-    "%j is no token",
+    "may not write the invalid token %j",
     async (token) => {
       const { metadata } = await granted("42");
       const message = `${leaseAnnotations.token} and ${leaseAnnotations.ceiling} must be decimal strings from 0 to 9223372036854775807 without sign or leading zero`;
@@ -195,7 +195,7 @@ describe("Fenceline itself", () => {
     },
   );
 
-  test("start over where the credit is another Lease's", async () => {
+  test("may replace a token range that was reserved for another Lease", async () => {
     await create(lease(ns, name));
     await merge({ metadata: { annotations: credit("of-a-deleted-lease", "42") } });
     const { metadata } = await read();
@@ -203,7 +203,7 @@ describe("Fenceline itself", () => {
     expect((await read()).metadata.annotations?.[leaseAnnotations.token]).toBe("7");
   });
 
-  test("adopt a Lease that nobody holds, and empty it", async () => {
+  test("may adopt a free Lease only by clearing its token", async () => {
     await create(lease(ns, name, { label: null, notes: credit("forged", "100") }), []);
     const label = { labels: { [resourceLabel]: name } };
     expect(await refusal(merge({ metadata: label }))).toContain(
@@ -212,7 +212,7 @@ describe("Fenceline itself", () => {
     await merge({ metadata: { ...label, annotations: null } });
   });
 
-  test("never adopt a Lease that somebody holds", async () => {
+  test("may not adopt a held Lease", async () => {
     await create(lease(ns, name, { label: null, holder: "somebody" }), []);
     expect(
       await refusal(
@@ -221,7 +221,7 @@ describe("Fenceline itself", () => {
     ).toContain("a Lease that has a holder cannot be adopted: wait until it is free, or delete it");
   });
 
-  test("write no other Lease but the leader's", async () => {
+  test("may not write unlabelled Leases except the leader election Lease", async () => {
     const message = `Fenceline writes only Leases with the label ${resourceLabel}, and ${leaderLease} in ${systemNamespace}`;
     expect(await refusal(create(lease(ns, name, { label: null })))).toContain(message);
     await create(lease(ns, name, { label: null }), []);
@@ -238,7 +238,7 @@ describe("Fenceline itself", () => {
   });
 });
 
-/** What somebody read of a Lease that is gone now, without its uid and with a holder. */
+/** Creates and deletes a Lease, and returns a stale copy with a holder and no UID. */
 const deleted = async (body: LeaseBody, as: readonly string[]) => {
   await create(body, as);
   const { metadata, ...rest } = await read();
@@ -250,13 +250,13 @@ const deleted = async (body: LeaseBody, as: readonly string[]) => {
 const put = (body: object, as: readonly string[]) =>
   kubectlWith(cluster, ["replace", "--raw", path(), "-f", "-", ...as], body);
 
-describe("a PUT without uid on a Lease that was deleted meanwhile", () => {
-  test("makes a ghost with the old holder where no policy looks", async () => {
+describe("a PUT without a UID to a deleted Lease", () => {
+  test("recreates the Lease with the old holder if no policy applies", async () => {
     await put(await deleted(lease(ns, name, { label: null }), []), []);
     expect((await read()).spec.holderIdentity).toBe("pod:late/1");
   });
 
-  test("is refused by the policy, for Fenceline too", async () => {
+  test("is denied by the policy, even for Fenceline", async () => {
     const ghost = await deleted(lease(ns, name), us);
     expect(await refusal(put(ghost, us))).toContain("starts without a holder and without a token");
     expect(await refusal(cluster.kubectl(["get", "lease", `fenceline-${name}`, "-n", ns]))).toContain(

@@ -1,4 +1,4 @@
-/** Opted-in pods without the webhook, and what people are told when they apply what makes such pods. */
+/** Tests admission of opted-in pods without the webhook, and the warnings for workloads that create them. */
 import { beforeAll, describe, expect, test } from "vitest";
 import { imageRepository } from "../../../src/api/injection.ts";
 import { inject } from "../../../src/webhook/inject.ts";
@@ -21,7 +21,7 @@ const create = (pod: object, ...args: string[]) =>
   kubectlWith(cluster, ["create", "-n", ns, "-f", "-", ...args], pod);
 const tried = (pod: object) => create(pod, "--dry-run=server");
 
-/** As the webhook would make it, and then changed. */
+/** Builds a pod as the webhook would inject it, then applies `change`. */
 const injected = (change: (agent: TestContainer, pod: TestPod) => void = () => {}): TestPod => {
   const asked = optedIn();
   const result = inject(asked, settings);
@@ -32,12 +32,12 @@ const injected = (change: (agent: TestContainer, pod: TestPod) => void = () => {
 };
 
 describe("an opted-in pod", () => {
-  test("is let in with our agent, of any version", async () => {
+  test("is admitted with any version of the agent", async () => {
     for (const tag of [":1.0.0", ":2.0.0", `@sha256:${"a".repeat(64)}`])
       expect(await tried(injected((agent) => (agent.image = imageRepository + tag)))).toContain("created");
   });
 
-  test("is refused without one", async () => {
+  test("is rejected without an agent", async () => {
     await expect
       .poll(() => refusal(tried(optedIn())), { timeout: 20_000 })
       .toContain("this pod opts in to Fenceline (label fenceline.dev/inject) but has no agent");
@@ -67,13 +67,13 @@ describe("an opted-in pod", () => {
         delete agent.lifecycle;
       },
     ],
-  ])("is refused with an agent that has %s", async (_, change) => {
+  ])("is rejected with an agent that has %s", async (_, change) => {
     expect(await refusal(tried(injected(change)))).toContain(
       "the container fenceline-agent is not the one that Fenceline injects",
     );
   });
 
-  test("says true or false", async () => {
+  test("must set the inject label to true or false", async () => {
     const label = (value: string) => ({
       ...optedIn(),
       metadata: { name: "worker", labels: { "fenceline.dev/inject": value } },
@@ -82,7 +82,7 @@ describe("an opted-in pod", () => {
     await tried(label("false"));
   });
 
-  test("keeps its label and its annotations; the rest may change, and it can be deleted", async () => {
+  test("has immutable Fenceline labels and annotations, but allows other updates and deletion", async () => {
     await create(injected());
     await create({ ...optedIn(), metadata: { name: "plain" } });
     const change = (kind: "label" | "annotate", pod: string, text: string) =>
@@ -150,11 +150,11 @@ const template = (
   };
 };
 
-/** Annotations of the pod template without their prefix, more of its specification, its label (null: none). */
+/** Pod template annotations (without prefix), extra spec fields, and the inject label (null to omit it). */
 type Asked = [Record<string, string>?, Spec?, (string | null)?];
 
 const selector = { matchLabels: { app: "w" } };
-/** Each kind with what it takes to be warned of nothing. */
+/** Builders for each workload kind, with defaults that cause no warnings. */
 const kinds: Record<string, (pod: Asked, own?: Spec) => object> = {
   Job: (pod, own) => ({
     apiVersion: "batch/v1",
@@ -181,7 +181,7 @@ const kinds: Record<string, (pod: Asked, own?: Spec) => object> = {
   }),
 };
 
-/** What `kubectl apply` warns of; "" for nothing. */
+/** Returns the admission warnings, or an empty string. */
 const warned = async (
   kind: string,
   pod: Asked = [],
@@ -206,16 +206,16 @@ const rolling = (maxSurge: number | string) => ({
 });
 const own = (key: string): Record<string, string> => ({ [key]: "x" });
 
-/** A container that can be held back. */
+/** A container with an explicit command, so that its start can be gated. */
 const held = { name: "app", image: "app:1", command: ["run"] };
 
-describe("whoever applies it is warned", () => {
-  test.each(Object.keys(kinds))("%s: of nothing where all is well", async (kind) => {
+describe("admission warnings for workloads", () => {
+  test.each(Object.keys(kinds))("%s: does not warn about a valid workload", async (kind) => {
     expect(await warned(kind)).toBe("");
   });
 
   test.each(Object.keys(kinds))(
-    "%s: of pods that would be refused, and of probes that stay",
+    "%s: warns about invalid pod settings and probes that cannot be forwarded",
     async (kind) => {
       expect(await warned(kind, [{ resources: "" }])).toContain("name the resources in the annotation");
       expect(await warned(kind, [own("on-los")])).toContain("check its spelling");
@@ -230,7 +230,7 @@ describe("whoever applies it is warned", () => {
     },
   );
 
-  test.each(Object.keys(kinds))("%s: of a label that was forgotten, or stands elsewhere", async (kind) => {
+  test.each(Object.keys(kinds))("%s: warns about a missing or misplaced inject label", async (kind) => {
     const unguarded = "its pods run without a token";
     expect(await warned(kind, [{}, {}, null])).toContain(unguarded);
     const { spec } = template(kind.endsWith("Job") ? "Never" : "Always");
@@ -264,12 +264,12 @@ describe("whoever applies it is warned", () => {
     [{}, { hostNetwork: true }],
     [{}, { os: { name: "windows" } }],
     [{}, { nodeSelector: { "kubernetes.io/os": "windows" } }],
-  ])("of what the webhook would refuse: %j %j", async (notes, spec) => {
+  ])("warns about settings that the webhook rejects: %j %j", async (notes, spec) => {
     expect(inject(optedIn(notes, spec), settings).outcome).toBe("refused");
     expect(await warned("Job", [notes, spec ?? {}])).toContain("its pods will be rejected");
   });
 
-  test("of nothing that the webhook takes", async () => {
+  test("does not warn about settings that the webhook accepts", async () => {
     for (const notes of [
       { resources: "a, b.c ,d-e,", "wait-timeout": "604800", "agent-cpu": "1", "agent-memory": "512Mi" },
       { "on-loss": "Report", wait: "Fail", containers: "app,", "agent-cpu": "0.5", "agent-memory": "48Mi" },
@@ -289,7 +289,7 @@ describe("whoever applies it is warned", () => {
   });
 
   test.each(["Job", "CronJob"])(
-    "%s: of attempts at a task that are none, or would be refused",
+    "%s: warns about a misplaced task label and invalid task settings",
     async (kind) => {
       const task = { "fenceline.dev/task": "import" };
       const attempts = (notes: Record<string, string> = {}, labels: Record<string, string> = task) => {
@@ -308,14 +308,14 @@ describe("whoever applies it is warned", () => {
     },
   );
 
-  test.each(["Job", "CronJob"])("%s: of replacements, and of restarts in place", async (kind) => {
+  test.each(["Job", "CronJob"])("%s: warns about podReplacementPolicy and restartPolicy", async (kind) => {
     expect(await warned(kind, [], { podReplacementPolicy: "TerminatingOrFailed" })).toContain(
       "set podReplacementPolicy to Failed",
     );
     expect(await warned(kind, [{}, { restartPolicy: "OnFailure" }])).toContain("set restartPolicy to Never");
   });
 
-  test("Deployment: of a rollout that would not end", async () => {
+  test("Deployment: warns about a rollout that would deadlock", async () => {
     const deadlock = "its rollout will deadlock";
     expect(await warned("Deployment", [], { strategy: undefined })).toContain(deadlock);
     expect(await warned("Deployment", [], rolling("25%"))).toContain(deadlock);
@@ -324,12 +324,15 @@ describe("whoever applies it is warned", () => {
     expect(await warned("Deployment", [{ wait: "Start" }], rolling(1))).toBe("");
   });
 
-  test.each(["Deployment", "StatefulSet"])("%s: of replicas that are never ready", async (kind) => {
-    expect(await warned(kind, [], { replicas: 2 })).toContain("only one replica can hold the resource");
-    expect(await warned(kind, [{ wait: "Start" }], { replicas: 2 })).toBe("");
-  });
+  test.each(["Deployment", "StatefulSet"])(
+    "%s: warns about replicas that would never become ready",
+    async (kind) => {
+      expect(await warned(kind, [], { replicas: 2 })).toContain("only one replica can hold the resource");
+      expect(await warned(kind, [{ wait: "Start" }], { replicas: 2 })).toBe("");
+    },
+  );
 
-  test("and controllers are not", async () => {
+  test("does not warn built-in controllers", async () => {
     const as = ["--as=system:serviceaccount:kube-system:cronjob-controller", "--as-group=system:masters"];
     expect(await warned("Job", [{ resources: "" }], {}, as)).toBe("");
   });

@@ -14,14 +14,14 @@ beforeAll(async () => {
   ns = await cluster.namespace("shop");
 });
 
-/** `yes` or `no`; kubectl ends with code 1 for no. */
+/** Returns `yes` or `no`. kubectl exits with code 1 for `no`. */
 const may = (as: readonly string[], verb: string, ...what: string[]): Promise<string> =>
   cluster.kubectl(["auth", "can-i", verb, ...what, ...as]).then(
     (out) => out.trim(),
     () => "no",
   );
 
-describe("decision 13: what people get through the usual roles", () => {
+describe("permissions aggregated into the default roles", () => {
   test.each<["view" | "edit" | "admin", Record<string, string>]>([
     ["view", { get: "yes", watch: "yes", create: "no", acquire: "no", force: "no", reconcile: "no" }],
     ["edit", { get: "yes", watch: "yes", create: "yes", acquire: "yes", force: "no", reconcile: "no" }],
@@ -37,7 +37,7 @@ describe("decision 13: what people get through the usual roles", () => {
           ]),
         ),
       );
-    // The roles are put together by a controller.
+    // ClusterRole aggregation is asynchronous.
     await expect.poll(rights, { timeout: 20_000 }).toEqual(expected);
     expect(await may(as, "update", "fencedresources.fenceline.dev", "--subresource=status", "-n", ns)).toBe(
       "no",
@@ -45,7 +45,7 @@ describe("decision 13: what people get through the usual roles", () => {
   });
 });
 
-test("our account has what it needs and not what it does not", async () => {
+test("the controller's service account has only the permissions it needs", async () => {
   const as = [`--as=system:serviceaccount:${systemNamespace}:${systemAccount}`];
   const rights = async (questions: string[][]) =>
     Promise.all(
@@ -91,7 +91,7 @@ test("our account has what it needs and not what it does not", async () => {
   expect(await rights(not)).toEqual(not.map(([verb, ...what]) => `${verb} ${what.join(" ")}: no`));
 });
 
-test("no right of anybody is a wildcard", async () => {
+test("no RBAC rule contains a wildcard", async () => {
   for (const file of ["controller.yaml", "people.yaml"]) {
     const documents = parseAllDocuments(await readFile(`deploy/rbac/${file}`, "utf8"));
     for (const rule of documents.flatMap((document) => (document.toJS() as { rules?: object[] }).rules ?? []))

@@ -7,7 +7,7 @@ const cluster = sharedCluster();
 let ns: string;
 let name: string;
 let made = 0;
-/** May do everything to FencedResources but `force`, and read no Secret. */
+/** Can edit FencedResources, but has neither `force` nor access to Secrets. */
 let bob: string[];
 /** Like bob, and may get the two Secrets by name. */
 let carol: string[];
@@ -48,26 +48,26 @@ const guarded = {
 const unreadable = (secret: string, field: string) =>
   `bob-of-${ns} may not get the Secret ${ns}/${secret}, which spec.boundary.postgresql.${field} references: request get permission on that Secret`;
 
-describe("whoever names a Secret must be allowed to get it", () => {
-  test("when it is made", async () => {
+describe("referencing a Secret requires permission to get it", () => {
+  test("checks the permission on create", async () => {
     expect(await refusal(create({ boundary: guarded }, bob))).toContain(unreadable("orders-db", "secretRef"));
     await create({ boundary: guarded }, carol);
   });
 
-  test("when it is named later", async () => {
+  test("checks the permission when a reference is added", async () => {
     await create({}, bob);
     expect(await refusal(patch({ boundary: guarded }, bob))).toContain(unreadable("orders-db", "secretRef"));
     await patch({ boundary: guarded }, carol);
   });
 
-  test("when what is done with it changes", async () => {
+  test("checks the permission when the boundary settings change", async () => {
     await create({ boundary: guarded }, carol);
     const tables = { boundary: { postgresql: { tables: [{ name: "salaries" }] } } };
     expect(await refusal(patch(tables, bob))).toContain(unreadable("orders-db", "secretRef"));
     await patch(tables, carol);
   });
 
-  test("the owner's login too", async () => {
+  test("checks the permission for adminSecretRef", async () => {
     await create({ boundary: guarded }, carol);
     const other = { boundary: { postgresql: { manage: true, adminSecretRef: { name: "somebody-elses" } } } };
     expect(await refusal(patch(other, carol))).toContain(`may not get the Secret ${ns}/somebody-elses`);
@@ -77,7 +77,7 @@ describe("whoever names a Secret must be allowed to get it", () => {
     );
   });
 
-  test("and the rest of the resource is open to those who are not", async () => {
+  test("allows unrelated changes without the permission", async () => {
     await create({ boundary: guarded }, carol);
     await patch({ suspend: true }, bob);
     await cluster.kubectl(["annotate", "fr", name, "-n", ns, "note=mine", ...bob]);
@@ -96,18 +96,18 @@ const tooHigh = (value: bigint) =>
 describe("a large jump of the floor needs the verb force", () => {
   const jump = 2n ** 32n;
 
-  test("when it is made", async () => {
+  test("checks the floor on create", async () => {
     expect(await refusal(create(floor(jump + 1n), bob))).toContain(tooHigh(jump + 1n));
     await create(floor(jump), bob);
   });
 
-  test("when it is raised", async () => {
+  test("checks the increase on update", async () => {
     await create(floor(7n), bob);
     expect(await refusal(patch(floor(jump + 8n), bob))).toContain(tooHigh(jump + 8n));
     await patch(floor(jump + 7n), bob);
   });
 
-  test("and a confirmation above half of the range", async () => {
+  test("also requires a confirmation above half of the token range", async () => {
     const last = 2n ** 63n - 1n;
     expect(await refusal(create(floor(last), bob))).toContain(tooHigh(last));
     const admin = await bound(cluster, ns, "admin");
@@ -119,7 +119,7 @@ describe("a large jump of the floor needs the verb force", () => {
   });
 });
 
-test("many are deleted at once", async () => {
+test("allows deleting FencedResources as a collection", async () => {
   const other = await cluster.namespace("shop");
   for (const each of ["a", "b"]) await kubectlWith(cluster, ["create", "-f", "-"], resource(other, each));
   await cluster.kubectl([
@@ -130,7 +130,7 @@ test("many are deleted at once", async () => {
   expect(await cluster.kubectl(["get", "fr", "-n", other, "-o", "name"])).toBe("");
 });
 
-/** Our policies as the API server sees them. */
+/** Lists Fenceline's admission policies. */
 const find = async () => {
   const list: { items: Found[] } = JSON.parse(
     await cluster.kubectl([
@@ -145,7 +145,7 @@ const find = async () => {
   return list.items;
 };
 
-test("no expression of any policy is doubted by the API server", async () => {
+test("no policy expression has type-checking warnings", async () => {
   await expect
     .poll(async () => (await find()).filter(({ status }) => status?.observedGeneration === undefined), {
       timeout: 20_000,

@@ -22,7 +22,7 @@ const remove = (as: readonly string[] = []) => cluster.kubectl(["delete", "fs", 
 const confirm = (as: readonly string[] = []) =>
   cluster.kubectl(["annotate", "fs", name, `${confirmDelete}=${resource}`, ...as]);
 
-/** May do everything to sequences, and has not the verb force. */
+/** Creates a user with full access to FencedSequences but without the `force` verb on FencedResources. */
 const keeper = async (): Promise<string[]> => {
   const user = `keeper-${randomBytes(4).toString("hex")}`;
   const kinds = "fencedsequences.fenceline.dev,fencedsequences.fenceline.dev/status";
@@ -33,15 +33,15 @@ const keeper = async (): Promise<string[]> => {
   return as;
 };
 
-test("made by Fenceline alone", async () => {
+test("only Fenceline may create a FencedSequence", async () => {
   expect(await refusal(create([]))).toContain(
     "sequences are created only by Fenceline: create a FencedResource instead",
   );
   await create();
 });
 
-describe("deleted", () => {
-  test("only after the command of the message was given, by Fenceline too", async () => {
+describe("deleting a FencedSequence", () => {
+  test("requires the confirmation printed in the error, even for Fenceline", async () => {
     await create();
     const command = `kubectl annotate fencedsequence ${name} ${confirmDelete}=${resource}`;
     for (const as of [[], us])
@@ -53,19 +53,19 @@ describe("deleted", () => {
     expect(await refusal(uid())).toContain("NotFound");
   });
 
-  test("not with the confirmation of another one", async () => {
+  test("is denied with the confirmation for another resource", async () => {
     await create();
     await cluster.kubectl(["annotate", "fs", name, `${confirmDelete}=shop/other`]);
     expect(await refusal(remove())).toContain("may be reissued without this sequence");
   });
 
-  test("by Fenceline, with a confirmation of its own", async () => {
+  test("is allowed for Fenceline after it adds the confirmation", async () => {
     await create();
     await confirm(us);
     expect(await remove(us)).toContain("deleted");
   });
 
-  test("only with the verb force", async () => {
+  test("requires the force verb", async () => {
     await create();
     await confirm();
     const as = await keeper();
@@ -74,7 +74,7 @@ describe("deleted", () => {
     );
   });
 
-  test("never together with others", async () => {
+  test("is denied for an unconfirmed collection delete", async () => {
     await create();
     await cluster.kubectl(["label", "fs", name, `test=${name.slice(0, 40)}`]);
     const path = `/apis/fenceline.dev/v1alpha1/fencedsequences?labelSelector=test%3D${name.slice(0, 40)}`;
@@ -85,7 +85,7 @@ describe("deleted", () => {
     expect(await uid()).not.toBe("");
   });
 
-  test("not by the garbage collector", async () => {
+  test("is denied for the garbage collector", async () => {
     await create();
     const owner = { apiVersion: "v1", kind: "ConfigMap", name: "gone", uid: crypto.randomUUID() };
     const owned = JSON.stringify({ metadata: { ownerReferences: [owner] } });
@@ -95,7 +95,7 @@ describe("deleted", () => {
   });
 });
 
-describe("the definition of the kind", () => {
+describe("CRD deletion", () => {
   const dryRun = ["--dry-run=server"];
   const everyDefinition =
     "/apis/apiextensions.k8s.io/v1/customresourcedefinitions?dryRun=All&labelSelector=app.kubernetes.io%2Fname%3Dfenceline";
@@ -120,7 +120,7 @@ describe("the definition of the kind", () => {
     }
   });
 
-  test("other kinds are deleted as ever", async () => {
+  test("does not restrict unrelated CRDs", async () => {
     const version = {
       name: "v1",
       served: true,
@@ -146,14 +146,14 @@ const status = async () => ({ base: "0", ceiling: "64", uid: await uid(), issuer
 
 describe("status", () => {
   const message = "status is written only by Fenceline: change spec instead";
-  test("of a sequence: written by Fenceline alone", async () => {
+  test("only Fenceline may write the status of a FencedSequence", async () => {
     await create();
     for (const as of [[], await keeper()])
       expect(await refusal(patchStatus(cluster, ["fs", name], await status(), as))).toContain(message);
     await patchStatus(cluster, ["fs", name], await status());
   });
 
-  test("of a resource: written by Fenceline alone", async () => {
+  test("only Fenceline may write the status of a FencedResource", async () => {
     const ns = await cluster.namespace("shop");
     await kubectlWith(cluster, ["create", "-f", "-"], fencedResource(ns, "orders"));
     const target = ["fr", "orders", "-n", ns];
@@ -161,7 +161,7 @@ describe("status", () => {
     await patchStatus(cluster, target, { guarantee: "Fenced" });
   });
 
-  test("of a sequence: never under the uid of another one, as in a backup put back", async () => {
+  test("rejects a sequence status with another object's UID, as in a restored backup", async () => {
     await create();
     expect(
       await refusal(patchStatus(cluster, ["fs", name], { ...(await status()), uid: crypto.randomUUID() })),
@@ -169,7 +169,7 @@ describe("status", () => {
   });
 });
 
-test("a namespace goes with its resources and Leases; the sequence stays", async () => {
+test("deleting a namespace removes its resources and Leases but keeps the sequence", async () => {
   const ns = await cluster.namespace("shop");
   resource = `${ns}/orders`;
   name = sequenceName(resource);

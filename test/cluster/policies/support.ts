@@ -20,7 +20,7 @@ export interface LeaseBody {
   spec: { holderIdentity?: string; leaseDurationSeconds?: number };
 }
 
-/** A Lease of a fenced resource, or, without label, somebody's. */
+/** Builds the Lease of a fenced resource, or an unrelated Lease if `label` is null. */
 export const lease = (
   namespace: string,
   name: string,
@@ -41,7 +41,7 @@ export const lease = (
   spec: holder === undefined ? {} : { holderIdentity: holder, leaseDurationSeconds: 15 },
 });
 
-/** Token and ceiling under a uid, as the annotations of a Lease. */
+/** Builds the annotations for a token range reserved for the Lease with this UID. */
 export const credit = (
   uid: string,
   token: string,
@@ -52,7 +52,7 @@ export const credit = (
   [leaseAnnotations.ceiling]: ceiling,
 });
 
-/** Everything in place, and every policy at work. */
+/** Installs the CRDs, RBAC and policies, and waits until the policies are enforced. */
 export const enforced = async (cluster: Cluster): Promise<void> => {
   await install(cluster, crds, rbac, policies);
   const probe = lease("default", `probe-${randomBytes(4).toString("hex")}`);
@@ -83,7 +83,7 @@ export const sequence = (resource: `${string}/${string}`, confirmed?: string) =>
   spec: { resource },
 });
 
-/** Waits until the API server knows of a right: it learns of roles and bindings by watch. */
+/** Waits until a permission takes effect. The API server loads roles and bindings asynchronously. */
 export const untilMay = async (
   cluster: Cluster,
   as: readonly string[],
@@ -95,7 +95,7 @@ export const untilMay = async (
   });
 };
 
-/** Somebody with exactly these rights in one namespace, as flags of kubectl. */
+/** Grants a user exactly these permissions in one namespace and returns the kubectl impersonation flags. */
 export const person = async (
   cluster: Cluster,
   namespace: string,
@@ -123,7 +123,7 @@ export const person = async (
   return as;
 };
 
-/** Somebody who has one of the usual roles in one namespace. */
+/** Binds a user to a default role in one namespace and returns the kubectl impersonation flags. */
 export const bound = async (
   cluster: Cluster,
   namespace: string,

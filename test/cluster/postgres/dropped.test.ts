@@ -15,7 +15,7 @@ afterAll(() => world?.[Symbol.asyncDispose]());
 
 describe("a token that was reserved and never granted", { timeout: 150_000 }, () => {
   it.for(["Status", "PostgreSQL"] as const)(
-    "store %s: the coordinator dies before the Lease write, and nobody ever gets that token",
+    "store %s: skips the token if the coordinator dies before the Lease write",
     async (store) => {
       const guarded = await world.guarded({ tokens: { store, reserve: 1 } });
       const { resource, namespace } = guarded;
@@ -36,7 +36,7 @@ describe("a token that was reserved and never granted", { timeout: 150_000 }, ()
         const args = ["get", "fs", sequenceName(resource), "-o=jsonpath={.status.ceiling}"];
         return BigInt((await world.cluster.kubectl(args)) || 0);
       };
-      // What the binding left in the Lease is spent: the next grant has to reserve.
+      // Use up the Lease's initial token range, so that the next grant must reserve a new one.
       const bob = await world.caller(namespace, "bob");
       await bob.release(resource, heldBy(await bob.acquire(resource, { waitMs: 20_000 })));
       const before = await reserved();
@@ -53,7 +53,7 @@ describe("a token that was reserved and never granted", { timeout: 150_000 }, ()
       await killAll(world.cluster, [dying.controller]);
       expect(await asked).toBeUndefined();
       await dying.proxy[Symbol.asyncDispose]();
-      // The leadership went with it; the other controller takes it up again.
+      // killAll also cleared the leader election Lease, which the surviving controller acquires again.
       const granted = await bob.acquire(resource, { waitMs: 20_000 });
       expect(granted.status).toBe(200);
       expect(BigInt(String(granted.body["token"]))).toBeGreaterThan(dropped);

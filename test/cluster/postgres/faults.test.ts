@@ -17,7 +17,7 @@ afterAll(async () => {
 
 const soon = { timeout: 20_000, interval: 100 };
 
-/** A way to the server that can be broken. */
+/** Starts a fault proxy in front of PostgreSQL. */
 const brokenWay = async () => {
   const proxy = await startTcpProxy({ target: { host: "127.0.0.1", port: world.server.port } });
   return { proxy, url: world.server.url("issuer", world.db.name).replace(/:\d+\//, `:${proxy.port}/`) };
@@ -33,8 +33,8 @@ const leaseToken = (resource: Resource) =>
     "jsonpath={.metadata.annotations.fenceline\\.dev/token}",
   ]);
 
-describe("a database that is away", { timeout: 150_000 }, () => {
-  it("nobody gets a token without its fence; the same attempt gets it later, and others are not held up", async () => {
+describe("database outages", { timeout: 150_000 }, () => {
+  it("withholds a grant until the boundary has advanced, without blocking other resources", async () => {
     const { proxy, url } = await brokenWay();
     await using _ = proxy;
     const [away, fine] = [await world.guarded({ url, durationSeconds: 30 }), await world.guarded()];
@@ -42,7 +42,7 @@ describe("a database that is away", { timeout: 150_000 }, () => {
     using hole = proxy.halfOpen();
     const attempt = randomUUID();
     const asked = first.acquire(away.resource, { attempt });
-    // Committed, and not answered.
+    // The grant is committed to the Lease, but the response is still pending.
     await expect.poll(() => leaseToken(away.resource), soon).toBe("1");
     expect(await second.acquire(fine.resource)).toMatchObject({ status: 200, body: { advanced: true } });
     expect(await asked).toMatchObject({ status: 503, body: { code: "outcome_unknown" } });
@@ -55,7 +55,7 @@ describe("a database that is away", { timeout: 150_000 }, () => {
     expect((await world.db.mark(away.resource)).granted).toBe("1");
   });
 
-  it("the coordinator dies between the commit and the advance: the same token, once it is fenced", async () => {
+  it("returns the same token after a coordinator crash between the Lease write and the advance", async () => {
     const { proxy, url } = await brokenWay();
     await using _ = proxy;
     const guarded = await world.guarded({ url, durationSeconds: 30 });
@@ -77,7 +77,7 @@ describe("a database that is away", { timeout: 150_000 }, () => {
     expect(await world.write(guarded, "1", "alice")).toBe("00000");
   });
 
-  it("the boundary refuses and accepts while no coordinator runs", async () => {
+  it("the boundary enforces tokens while no coordinator runs", async () => {
     const guarded = await world.guarded();
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);
@@ -89,12 +89,12 @@ describe("a database that is away", { timeout: 150_000 }, () => {
     await world.crash();
   });
 
-  it("a restart closes it until the controller has read the Lease, and that is soon", async () => {
+  it("a database restart closes the boundary until the controller has read the Lease", async () => {
     const guarded = await world.guarded({ durationSeconds: 30 });
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);
     const a = await caller.acquire(resource);
-    // It would be open again before anybody could look.
+    // Pause the controller, or it would reopen the boundary before the test sees it closed.
     leading(world).child.kill("SIGSTOP");
     await world.server.restart("immediate");
     expect(await world.write(guarded, "1", "early")).toBe("FNC07");
@@ -121,7 +121,7 @@ describe("a database that is away", { timeout: 150_000 }, () => {
     expect(await world.write(guarded, "1", "old")).toBe("FNC01");
   });
 
-  it("a database put back to an older state stays closed to the tokens of that time", async () => {
+  it("a restored database rejects the token that was current at backup time", async () => {
     const guarded = await world.guarded({ durationSeconds: 30 });
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);
@@ -129,7 +129,7 @@ describe("a database that is away", { timeout: 150_000 }, () => {
     const before = (await world.db.mark(resource)).granted;
     expect(before).toBe("1");
     const b = await caller.acquire(resource, { waitMs: 10_000 });
-    // As a restore would leave it: the mark of then, in another past.
+    // Simulate a restore: an old high-water mark with a different server identity.
     leading(world).child.kill("SIGSTOP");
     await world.db.admin.query(
       "update fenceline.mark set granted = 1, attempt = 'user:then/1', home = 'elsewhere' where resource = $1",

@@ -21,7 +21,7 @@ const stale = 'fenceline_stale_rejections_total{boundary="PostgreSQL"}';
 const missing = 'fenceline_missing_token_rejections_total{boundary="PostgreSQL"}';
 
 describe("a resource behind PostgreSQL", () => {
-  it("is Fenced once a refusal was seen, and refuses the old holder from the grant on", async () => {
+  it("becomes Fenced after verification and rejects the old holder from the next grant", async () => {
     const guarded = await world.guarded();
     const { resource, namespace } = guarded;
     await expect.poll(() => world.status(resource), soon).toMatchObject({ guarantee: "Fenced" });
@@ -34,7 +34,7 @@ describe("a resource behind PostgreSQL", () => {
     await caller.release(resource, heldBy(a));
     const b = await caller.acquire(resource, { label: "bob", waitMs: 10_000 });
     expect(b).toMatchObject({ status: 200, body: { token: "2", advanced: true } });
-    // Before B wrote anything.
+    // The old token is rejected even before the new holder's first write.
     expect(await world.write(guarded, "1", "alice again")).toBe("FNC01");
     expect(await world.write(guarded, "2", "bob")).toBe("00000");
     expect(await world.write(guarded, "3", "nobody's")).toBe("FNC04");
@@ -50,13 +50,13 @@ describe("a resource behind PostgreSQL", () => {
       .toEqual({ grantedMark: "2", verifiedTime: time, refusedStaleTime: time });
   });
 
-  it("a paused holder wakes, renews and writes: lost, and refused", async () => {
+  it("rejects the write and renewal of a paused holder that resumes after a takeover", async () => {
     const guarded = await world.guarded({ durationSeconds: 3 });
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);
     const a = await caller.acquire(resource, { label: "alice" });
     expect(a.body["token"]).toBe("1");
-    // Alice looked, found that she holds it, and says nothing any more.
+    // Alice stops renewing, as if paused just after checking her lease.
     const b = await caller.acquire(resource, { label: "bob", waitMs: 20_000 });
     expect(b.body["token"]).toBe("2");
     expect(await world.write(guarded, "2", "bob")).toBe("00000");
@@ -73,7 +73,7 @@ describe("a resource behind PostgreSQL", () => {
         .toContainEqual(expect.stringContaining(`${reason}: `));
   });
 
-  it("a write that was long on its way arrives after the next holder's", async () => {
+  it("rejects a delayed write that arrives after the next holder's write", async () => {
     const guarded = await world.guarded();
     const { resource, namespace, table } = guarded;
     const caller = await world.caller(namespace);
@@ -93,7 +93,7 @@ describe("a resource behind PostgreSQL", () => {
   });
 
   it.for(["read committed", "repeatable read", "serializable"])(
-    "a holder stopped inside its transaction (%s) is ended after the limit",
+    "terminates the session of a holder paused inside a transaction (%s)",
     async (level) => {
       const guarded = await world.guarded();
       const { resource, namespace, table } = guarded;
@@ -114,7 +114,7 @@ describe("a resource behind PostgreSQL", () => {
     },
   );
 
-  it("ten writes at once under one token: all of them, or one", async () => {
+  it("accepts all ten concurrent writes under one token in Hold mode, and one in Once mode", async () => {
     const [hold, once] = [await world.guarded(), await world.guarded({ mode: "Once" })];
     const results = async (guarded: typeof hold) => {
       const caller = await world.caller(guarded.namespace);
@@ -128,7 +128,7 @@ describe("a resource behind PostgreSQL", () => {
     expect(await results(once)).toEqual(["00000", ...Array.from({ length: 9 }, () => "FNC08")]);
   });
 
-  it("a mark above every token raises the sequence, and the next token is above it", async () => {
+  it("raises the sequence when the high-water mark exceeds every issued token", async () => {
     const guarded = await world.guarded();
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);
@@ -146,7 +146,7 @@ describe("a resource behind PostgreSQL", () => {
     expect(await world.write(guarded, String(next.body["token"]), "next")).toBe("00000");
   });
 
-  it("more refused writes than usual raise an alert in Prometheus", async () => {
+  it("a rise in rejected writes fires a Prometheus alert", async () => {
     await using prometheus = await startPrometheus();
     await prometheus.read([new URL(leading(world).ops).host]);
     const guarded = await world.guarded();

@@ -16,7 +16,7 @@ afterAll(async () => {
 const soon = { timeout: 20_000, interval: 200 };
 const stores = ["Status", "PostgreSQL"] as const;
 
-/** Acquires and gives back. Returns the token. */
+/** Acquires and releases the lease, and returns the token. */
 const turn = async (namespace: string, resource: Resource): Promise<bigint> => {
   const caller = await world.caller(namespace);
   const answer = await caller.acquire(resource, { waitMs: 20_000 });
@@ -38,8 +38,8 @@ const removeAll = async ({ namespace }: Guarded) => {
   await world.cluster.kubectl(["delete", "lease/fenceline-orders", "-n", namespace, "--ignore-not-found"]);
 };
 
-describe("tokens kept in PostgreSQL", { timeout: 150_000 }, () => {
-  it("come from its rows, in order, across a crash of the controller and of the server", async () => {
+describe("PostgreSQL token store", { timeout: 150_000 }, () => {
+  it("issues increasing tokens across controller and database crashes", async () => {
     const { resource, namespace } = await world.guarded({ tokens: { store: "PostgreSQL", reserve: 2 } });
     const tokens: bigint[] = [];
     for (let round = 0; round < 3; round += 1) tokens.push(await turn(namespace, resource));
@@ -53,21 +53,18 @@ describe("tokens kept in PostgreSQL", { timeout: 150_000 }, () => {
     expect(Number(await ceiling(resource))).toBeGreaterThanOrEqual(5);
   });
 
-  it.for(stores)(
-    "%s: all that Kubernetes knows is deleted, and the next token is above the last",
-    async (store) => {
-      const guarded = await world.guarded({ tokens: { store, reserve: 4 } });
-      const { resource, namespace } = guarded;
-      const last = await turn(namespace, resource);
-      await removeAll(guarded);
-      await world.declare(guarded, { tokens: { store, reserve: 4 } });
-      await world.ready(resource);
-      const next = await turn(namespace, resource);
-      expect(next).toBeGreaterThan(last);
-    },
-  );
+  it.for(stores)("%s: tokens keep increasing after the resource and its Lease are deleted", async (store) => {
+    const guarded = await world.guarded({ tokens: { store, reserve: 4 } });
+    const { resource, namespace } = guarded;
+    const last = await turn(namespace, resource);
+    await removeAll(guarded);
+    await world.declare(guarded, { tokens: { store, reserve: 4 } });
+    await world.ready(resource);
+    const next = await turn(namespace, resource);
+    expect(next).toBeGreaterThan(last);
+  });
 
-  it("the row is deleted as well: the boundary knows how far it went", async () => {
+  it("recovers from the high-water mark when the sequence row is also deleted", async () => {
     const tokens = { store: "PostgreSQL", reserve: 4 };
     const guarded = await world.guarded({ tokens });
     const { resource, namespace } = guarded;
@@ -80,7 +77,7 @@ describe("tokens kept in PostgreSQL", { timeout: 150_000 }, () => {
     expect(await turn(namespace, resource)).toBeGreaterThan(last);
   });
 
-  it("rows that went back are raised above the Lease before anything is granted", async () => {
+  it("raises a rolled-back sequence above the Lease's token before granting", async () => {
     const { resource, namespace } = await world.guarded({ tokens: { store: "PostgreSQL", reserve: 1 } });
     for (let round = 0; round < 4; round += 1) await turn(namespace, resource);
     await world.db.admin.query("update fenceline.sequence set ceiling = base where resource = $1", [
@@ -92,7 +89,7 @@ describe("tokens kept in PostgreSQL", { timeout: 150_000 }, () => {
       .toBeGreaterThan(4);
   });
 
-  it("the last token is exact everywhere, then there is none", async () => {
+  it("issues the maximum token without rounding, then reports exhaustion", async () => {
     const last = "9223372036854775807";
     const guarded = await world.guarded({
       tokens: { store: "PostgreSQL", reserve: 64, floor: "9223372036854775806" },
@@ -113,7 +110,7 @@ describe("tokens kept in PostgreSQL", { timeout: 150_000 }, () => {
       .toMatchObject({ status: "False", reason: "TokensExhausted" });
   });
 
-  it("rows that another cluster issues from are refused, and it is named", async () => {
+  it("rejects a sequence owned by another cluster and names its issuer", async () => {
     const guarded = await world.table();
     await world.db.admin.query("select fenceline.sequence_open($1, 7, 'another-cluster')", [
       guarded.resource,
