@@ -1,4 +1,4 @@
-/** Somebody who writes the Lease of a resource as the coordinator does, by the same decisions and without its service. */
+/** Writes a resource's Lease with the coordinator's core logic, without running a coordinator. */
 import { resourceSpec } from "../../src/api/resource-spec.ts";
 import {
   forced,
@@ -18,7 +18,7 @@ import type { KubeClient, WriteResult } from "../../src/kube/types.ts";
 import type { Clock, Random } from "../../src/runtime/clock.ts";
 import { makeStatusStore } from "../../src/token-store/status.ts";
 
-/** The object of a write that must have worked. */
+/** Returns the stored object, or throws if the write failed. */
 export const written = <T>(result: WriteResult<T>): T => {
   if (result.outcome !== "ok") throw new Error(JSON.stringify(result));
   return result.object;
@@ -44,7 +44,7 @@ export const makeActor = (
     store,
     lease,
     change,
-    /** Credit first, else a block above it. */
+    /** Grants from the Lease's reserved token range, or reserves a new range if it is used up. */
     async grant(attempt: HolderId, note?: HolderNote): Promise<Token> {
       const found = await client.get(fencedResourceKind, name);
       if (found.outcome === "absent") throw new Error(`no FencedResource ${keyOf(name)}`);

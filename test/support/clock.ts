@@ -2,17 +2,15 @@ import { after, monoTime, wallTime, type MonoTime } from "../../src/core/time.ts
 import { sleepBy, type Clock, type Random } from "../../src/runtime/clock.ts";
 
 export interface FakeClock extends Clock {
-  /**
-   * Lets `ms` pass: due timers fire in order of time (then of creation), and what waits on promises runs in between.
-   */
+  /** Advances time by `ms`. Due timers fire in time order, then creation order, and promise callbacks run between them. */
   advance(ms: number): Promise<void>;
-  /** Lets `ms` pass without any timer firing, as a suspended machine does. They fire with the next `advance`. */
+  /** Advances time without firing timers, like a suspended machine. Overdue timers fire on the next `advance`. */
   suspend(ms: number): void;
   /** Timers that have neither fired nor been cancelled. */
   pending(): number;
 }
 
-/** Lets everything run that needs no more time: all promises that are settled, and what follows from them. */
+/** Runs all pending promise callbacks. */
 export const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 interface Timer {
@@ -24,7 +22,7 @@ interface Timer {
 /** 2026-01-01T00:00:00Z, in microseconds. */
 const epoch = 1_767_225_600_000_000n;
 
-/** Time that stands still until a test moves it. Starts at 0 and at the first moment of 2026. */
+/** A manually advanced clock that starts at monotonic time 0 and 2026-01-01T00:00:00Z. */
 export const makeFakeClock = (): FakeClock => {
   const timers = new Set<Timer>();
   let now = monoTime(0);
@@ -68,7 +66,7 @@ export const makeFakeClock = (): FakeClock => {
   };
 };
 
-/** The same numbers for the same seed. */
+/** A deterministic, seeded random source. */
 export const makeFakeRandom = (seed = 1): Random => {
   let state = seed >>> 0;
   let uuids = 0;

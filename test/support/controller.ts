@@ -1,4 +1,4 @@
-/** The controller with its watches, on whatever way to an API server a test has. */
+/** Runs the resource controller and its watches over any transport. */
 import type { FencedResource } from "../../src/api/fenced-resource.ts";
 import type { FencedSequence } from "../../src/api/fenced-sequence.ts";
 import type { LeaseObject } from "../../src/api/lease.ts";
@@ -20,11 +20,11 @@ import { makeStatusStore } from "../../src/token-store/status.ts";
 
 export interface ControllerProcess {
   metrics: ReturnType<typeof makeMetrics>;
-  /** Leases as this process sees them. */
+  /** This controller's Lease cache. */
   leases: Reflector<LeaseObject>;
   resources: Reflector<FencedResource>;
   lead(): void;
-  /** Leadership ends; resolves when all that ran has ended. */
+  /** Ends leadership and waits for running reconciles to finish. */
   depose(): Promise<void>;
   stop(): Promise<void>;
 }

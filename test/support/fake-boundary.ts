@@ -4,28 +4,28 @@ import type { Advance, Boundary } from "../../src/boundary/port.ts";
 import type { HolderId } from "../../src/core/lease.ts";
 import { noToken, type Token } from "../../src/core/token.ts";
 
-/** `request-lost`: the mark did not move. `answer-lost`: it did. */
+/** With `request-lost` the high-water mark is unchanged; with `answer-lost` it has advanced. */
 export type BoundaryFault = "request-lost" | "answer-lost";
 
-/** A boundary that keeps its mark in memory, strict as a real one, and fails when a test says so. */
+/** An in-memory boundary that enforces the real rules and supports fault injection. */
 export interface FakeBoundary {
   boundary: Boundary;
   driver: BoundaryDriver;
   /** Every `advance` so far, in order, as `token holder`. */
   calls: string[];
   mark(): Token;
-  /** As if somebody had announced this elsewhere. */
+  /** Sets the high-water mark, as if another process had advanced it. */
   raise(token: Token, holder: HolderId): void;
-  /** It forgot: what a restored database does to a mark. */
+  /** Lowers the high-water mark, as a database restore would. */
   rewind(token: Token): void;
   close(closing: string): void;
-  /** The next `times` advances fail like this. */
+  /** Injects `fault` into the next `times` advances. */
   fail(fault: BoundaryFault, times?: number): void;
-  /** Which way leads there (a Secret's version): another one is another boundary. */
+  /** Sets the connection identity (such as a Secret version). A different identity counts as a different boundary. */
   through(way: string): void;
-  /** It cannot be reached from here. */
+  /** Makes the driver report the boundary as not ready, or ready again for undefined. */
   unready(reason: BoundaryTrouble["reason"] | undefined): void;
-  /** Run before each `advance` is looked at: what else happens at that moment. */
+  /** Runs a callback once, just before the next `advance` is evaluated, to simulate a race. */
   meanwhile(run: (() => Promise<void>) | undefined): void;
 }
 

@@ -10,15 +10,15 @@ export interface Call {
   token: Token | undefined;
   waitMs: number | undefined;
   timeoutMs: number;
-  /** Milliseconds of the clock's time. */
+  /** Monotonic time in milliseconds. */
   sentAt: number;
 }
 
-/** What a test lets the coordinator say: a body, a problem, or nothing that is its own. */
+/** A scripted result: a response body, a problem, or no response from the coordinator. */
 export type Said<T> = { value: T } | { problem: ProblemAnswer } | { silent: string; lasting?: boolean };
 
 export interface FakeCoordinator extends CoordinatorClient {
-  /** What is answered, and when: replaced by tests. As it stands the resource is free and nothing ever fails. */
+  /** Handlers that tests replace. By default the resource is free and every call succeeds. */
   answers: {
     acquire: (call: Call) => Promise<Said<Grant>> | Said<Grant>;
     renew: (call: Call) => Promise<Said<Term>> | Said<Term>;
@@ -50,10 +50,10 @@ export const problemOf = (
   problem: { code, detail: `${code}, says the test`, ...more },
 });
 
-/** Never answers: the call ends by its own time-out. */
+/** Never responds, so the call times out. */
 export const hangs = (): Promise<never> => new Promise(() => {});
 
-/** A coordinator at the seam of the holder's client, in the time of `clock`: calls end by time-out and by abort. */
+/** A fake CoordinatorClient that honors abort signals and timeouts on `clock`. */
 export const makeFakeCoordinator = (clock: Clock): FakeCoordinator => {
   const calls: Call[] = [];
   const answers: FakeCoordinator["answers"] = {
@@ -76,7 +76,7 @@ export const makeFakeCoordinator = (clock: Clock): FakeCoordinator => {
       resolve({ silent: `no answer in ${call.timeoutMs} ms` }),
     );
     signal?.addEventListener("abort", () => resolve({ silent: "aborted" }), { signal: ended.signal });
-    Promise.resolve(answer(call)).then(resolve, () => resolve({ silent: "the test's answer failed" }));
+    Promise.resolve(answer(call)).then(resolve, () => resolve({ silent: "the scripted handler failed" }));
     const said = await promise;
     cancel();
     ended.abort();
@@ -115,6 +115,7 @@ export const makeFakeCoordinator = (clock: Clock): FakeCoordinator => {
       sentAt: clock.mono(),
       value: { holder: "user:abc/other", token: 1n as Token, expired: false },
     }),
-    force: (): Promise<Reply<ForceResult>> => Promise.reject(new Error("a holder never forces")),
+    force: (): Promise<Reply<ForceResult>> =>
+      Promise.reject(new Error("unexpected force-release: a holder must not call it")),
   };
 };

@@ -26,19 +26,19 @@ const applyOne = (root: unknown, operation: Operation): void => {
   }
   const { parent, key } = find(root, operation.path);
   if (!Array.isArray(parent)) {
-    if (operation.op !== "add" && !(key in parent)) throw new Error(`${operation.path}: nothing there`);
+    if (operation.op !== "add" && !(key in parent)) throw new Error(`${operation.path}: path does not exist`);
     if (operation.op === "remove") delete parent[key];
     else parent[key] = structuredClone(operation.value);
     return;
   }
   const index = key === "-" ? parent.length : Number(key);
   if (index > parent.length || (operation.op !== "add" && index === parent.length))
-    throw new Error(`${operation.path}: nothing there`);
+    throw new Error(`${operation.path}: path does not exist`);
   if (operation.op === "remove") parent.splice(index, 1);
   else parent.splice(index, operation.op === "add" ? 0 : 1, structuredClone(operation.value));
 };
 
-/** The value after a JSON patch, as RFC 6902 has it; the value itself stays. Throws where the patch does not fit. */
+/** Applies an RFC 6902 JSON patch to a copy of `value`. Throws if the patch does not apply. */
 export const patched = <T>(value: T, patch: readonly Operation[]): T => {
   const root = structuredClone(value);
   for (const operation of patch) applyOne(root, operation);

@@ -3,7 +3,10 @@ import type { ElectionOptions } from "../../src/kube/leader.ts";
 import type { Draft, Kind, KubeObject, WriteResult } from "../../src/kube/types.ts";
 import type { FakeClock } from "./clock.ts";
 
-/** What befalls one request. `lost`: applied and never answered; late on its way there, or its answer on the way back. */
+/**
+ * The fault for one request. `lost` applies it but drops the response. `lateMs` delays the request (`there`) or the
+ * response (`back`).
+ */
 export type Fate = "fine" | "lost" | "refused" | "down" | "hangs" | { lateMs: number; way: "there" | "back" };
 
 const forever = (signal: AbortSignal | undefined): Promise<never> =>
@@ -15,7 +18,7 @@ const forever = (signal: AbortSignal | undefined): Promise<never> =>
 const typed = <T extends KubeObject>(kind: Kind<T>, result: WriteResult<LeaseObject>): WriteResult<T> =>
   result.outcome === "ok" ? { outcome: "ok", object: kind.parse(result.object) } : result;
 
-/** One Lease, as the API server keeps it: compare-and-set on uid and resourceVersion. */
+/** Stores one Lease with the API server's compare-and-set on uid and resourceVersion. */
 export const makeLeaseServer = (clock: FakeClock) => {
   let lease: LeaseObject | undefined;
   let version = 0;
@@ -40,7 +43,7 @@ export const makeLeaseServer = (clock: FakeClock) => {
         : { outcome: "conflict", message: "conflict" },
   };
 
-  /** A client whose requests meet the fates that `fate` deals out. */
+  /** Creates a client that calls the given function to choose the fault for each request. */
   const client = (fate: (verb: string) => Fate): ElectionOptions["client"] => {
     const write = async (verb: "create" | "update", draft: unknown, signal: AbortSignal | undefined) => {
       requests.push(verb);
@@ -52,7 +55,7 @@ export const makeLeaseServer = (clock: FakeClock) => {
         return { outcome: "unknown", message: "no answer" } as const;
       }
       const sent: Draft<LeaseObject> = JSON.parse(JSON.stringify(draft));
-      // A late request is applied whether or not its sender still waits.
+      // A delayed request is applied even if the sender has given up.
       if (typeof met === "object" && met.way === "there") await clock.sleep(met.lateMs);
       const result = writes[verb](sent);
       if (typeof met === "object" && met.way === "back") await clock.sleep(met.lateMs);
@@ -80,7 +83,7 @@ export const makeLeaseServer = (clock: FakeClock) => {
     requests,
     client,
     lease: () => lease,
-    /** Another tool's hand. */
+    /** Modifies the Lease as another client would. */
     edit: (change: (now: LeaseObject) => LeaseObject) => {
       if (lease) stored(change(lease), lease.metadata.uid);
     },

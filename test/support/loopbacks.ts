@@ -2,7 +2,7 @@ import { networkInterfaces } from "node:os";
 
 const addresses = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
 
-/** This machine's own addresses, as URLs have them: that of IPv6 where it has one. */
+/** Loopback addresses in URL form, including IPv6 if available. */
 export const loopbacks = [
   "127.0.0.1",
   ...(addresses.some(({ address }) => address === "::1") ? ["[::1]"] : []),

@@ -1,4 +1,4 @@
-/** Pods to inject, and what the tests look at in them. */
+/** Pod fixtures and types for injection tests. */
 import type { InjectionSettings } from "../../src/webhook/inject.ts";
 
 export const settings: InjectionSettings = {
@@ -71,7 +71,7 @@ export const optedIn = (
   spec: { restartPolicy: "Never", containers: [{ name: "app", image: "app:1" }], ...spec },
 });
 
-/** An AdmissionReview that asks about `object`. */
+/** Builds an AdmissionReview for `object`. */
 export const review = (
   object: unknown,
   more: Partial<{ operation: string; dryRun: boolean; kind: object; uid: unknown }> = {},

@@ -1,4 +1,7 @@
-/** A real Prometheus on 127.0.0.1 that reads metrics and judges the chart's alerts every second. It ends with this process. */
+/**
+ * A real Prometheus on 127.0.0.1 that scrapes and evaluates the chart's alerts every second. It exits with the test
+ * process.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
@@ -17,14 +20,14 @@ export interface Series {
 }
 
 export interface Prometheus extends AsyncDisposable {
-  /** Reads the metrics of these from now on, as `host:port`. */
+  /** Replaces the scrape targets, given as `host:port`. */
   read(targets: readonly string[]): Promise<void>;
   query(text: string): Promise<Series[]>;
-  /** Names of the alerts that fire, in order. */
+  /** Returns the sorted names of the firing alerts. */
   firing(): Promise<string[]>;
 }
 
-/** As they are, but for the time that people are spared. */
+/** Returns the chart's alert rules with `for` set to zero, so that they fire immediately. */
 const rules = async (): Promise<string> => {
   const { groups } = parse(await readFile(alertsFile, "utf8"));
   for (const rule of groups[0].rules) rule.for = "0s";
@@ -35,7 +38,7 @@ export const startPrometheus = async (): Promise<Prometheus> => {
   const folder = await mkdtemp(path.join(tmpdir(), "fenceline-prometheus-"));
   const file = (name: string) => path.join(folder, name);
   const read = async (targets: readonly string[]) => {
-    // Whole at once: it reads them whenever they change.
+    // Write atomically, because Prometheus reloads the file on every change.
     await writeFile(file("targets.new"), JSON.stringify([{ targets }]));
     await rename(file("targets.new"), file("targets.json"));
   };

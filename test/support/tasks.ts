@@ -1,4 +1,4 @@
-/** The controller of tasks, on whatever way to an API server a test has. */
+/** Runs the task controller over any transport. */
 import { runTasks, type TaskControllerDeps } from "../../src/controller/task/controller.ts";
 import { makeLeaseCache } from "../../src/coordinator/lease-cache.ts";
 import { noActivity } from "../../src/core/task-retry.ts";
@@ -23,7 +23,7 @@ export const tasksFor = (
     log: silentLogger,
   });
 
-/** Leads, whoever else does. Returns what ends that. */
+/** Starts the task controller without leader election and returns a function that stops it. */
 export const leadTasks = (needed: Needed, more: Partial<TaskControllerDeps> = {}): (() => Promise<void>) => {
   const client = makeKubeClient(needed.transport);
   const leading = new AbortController();

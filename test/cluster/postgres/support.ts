@@ -1,4 +1,4 @@
-/** A real API server, a real PostgreSQL and a controller between them, as an installation has them. */
+/** Test environment with a real API server, PostgreSQL and controller. */
 import { readFile, writeFile } from "node:fs/promises";
 import path from "node:path";
 import type { FencedResource } from "../../../src/api/fenced-resource.ts";
@@ -39,7 +39,7 @@ export const secretOf = (namespace: string, name: string, url: string) => ({
   stringData: { url },
 });
 
-/** The Role that the condition of a resource asks for where it is missing. */
+/** The Role and RoleBinding that let the controller read these Secrets. */
 export const mayRead = (namespace: string, ...names: string[]) => [
   {
     apiVersion: `${rbac}/v1`,
@@ -60,7 +60,7 @@ export interface PostgresSpec {
   advance?: "OnGrant" | "OnFirstWrite";
   mode?: "Hold" | "Once";
   durationSeconds?: number;
-  /** Where the issuer's login leads; default straight to the server. */
+  /** Database URL for the issuer role. Defaults to a direct connection. */
   url?: string;
   tokens?: object;
 }
@@ -108,7 +108,7 @@ export class World implements AsyncDisposable {
     this.#folder = folder;
   }
 
-  /** Another one, with the server as its own database; its login is in a file. */
+  /** Starts another controller that uses this server as its central database. */
   async startController(): Promise<Controller> {
     const urlFile = path.join(this.cluster.access.cache, "central.url");
     await writeFile(urlFile, this.server.url("issuer", this.db.name), { mode: 0o600 });
@@ -119,18 +119,18 @@ export class World implements AsyncDisposable {
     return controller;
   }
 
-  /** As a crash of the process, and another one that leads. */
+  /** Kills all controllers and starts a replacement. */
   async crash(): Promise<Controller> {
     await killAll(this.cluster, this.controllers.splice(0));
     return this.startController();
   }
 
-  /** As administrator of the database, on a connection of its own. */
+  /** Runs SQL as the database administrator on a separate connection. */
   async sql(text: string, values?: unknown[]): Promise<void> {
     await this.server.admin((client) => client.query(text, values), this.db.name);
   }
 
-  /** A table of `owner` with one row, which `worker` may write, and a namespace that names it. */
+  /** Creates a namespace and a one-row table that is owned by `owner` and writable by `worker`. */
   async table(): Promise<Guarded> {
     tables += 1;
     const table = `public.wire_${tables}`;
@@ -142,7 +142,7 @@ export class World implements AsyncDisposable {
     return { resource: `${namespace}/orders`, namespace, table };
   }
 
-  /** As a person does it. */
+  /** Installs the guard manually with SQL. */
   async guard(
     { table, resource }: Guarded,
     { mode = "Hold", advance = "OnGrant" }: PostgresSpec = {},
@@ -151,7 +151,7 @@ export class World implements AsyncDisposable {
     await this.sql("select fenceline.configure($1, $2, $3)", [resource, mode, advance]);
   }
 
-  /** With a login for the controller, which it may read. */
+  /** Applies the FencedResource, its database Secret and the Role to read that Secret. */
   async declare(guarded: Guarded, spec: PostgresSpec = {}): Promise<void> {
     const { namespace } = guarded;
     await this.cluster.apply(
@@ -161,7 +161,7 @@ export class World implements AsyncDisposable {
     );
   }
 
-  /** Guarded and declared, and ready. */
+  /** Creates a guarded table and its FencedResource, and waits until it is ready. */
   async guarded(spec: PostgresSpec = {}): Promise<Guarded> {
     const guarded = await this.table();
     await this.guard(guarded, spec);
@@ -182,7 +182,7 @@ export class World implements AsyncDisposable {
     ]);
   }
 
-  /** Somebody who may acquire, at one of the controllers. */
+  /** Creates a caller with permission to acquire. */
   async caller(namespace: string, sa = "worker", controller = this.controllers.at(-1)): Promise<Caller> {
     if (controller === undefined) throw new Error("no controller runs");
     const bearer = await readFile(await workerToken(this.cluster, namespace, sa), "utf8");
@@ -209,14 +209,14 @@ export class World implements AsyncDisposable {
     return items.map(({ reason, note }) => `${reason}: ${note}`);
   }
 
-  /** A number among the metrics of a controller; 0 where it is not told. */
+  /** Reads one of a controller's metrics, or 0 if it is absent. */
   async metric(controller: Controller, name: string): Promise<number> {
     const text = await (await fetch(`${controller.ops}/metrics`)).text();
     const line = text.split("\n").find((line) => line.startsWith(`${name} `));
     return Number(line?.split(" ").at(-1) ?? 0);
   }
 
-  /** What one statement under `token` came to: its SQLSTATE, 00000 where it was accepted. */
+  /** Runs one update under `token` and returns its SQLSTATE (00000 on success). */
   async write({ resource, table }: Guarded, token: string | undefined, value: string): Promise<string> {
     const client = await this.server.connect(this.db.name, "worker");
     try {
@@ -239,7 +239,7 @@ export class World implements AsyncDisposable {
     return rows[0]?.v ?? "";
   }
 
-  /** After a restart of the server. */
+  /** Reconnects after a database restart. */
   async reconnect(): Promise<void> {
     this.db = new FencedDatabase(this.server, this.db.name, await this.server.connect(this.db.name));
   }
@@ -254,14 +254,14 @@ export class World implements AsyncDisposable {
   }
 }
 
-/** The controller that was started last: in these tests the only one. */
+/** Returns the most recently started controller, which in these tests is the only one. */
 export const leading = ({ controllers }: World): Controller => {
   const last = controllers.at(-1);
   if (last === undefined) throw new Error("no controller runs");
   return last;
 };
 
-/** With one controller, which leads. */
+/** Starts the environment with one controller. */
 export const startWorld = async (options: ServerOptions = {}): Promise<World> => {
   const cluster = await startApi();
   const folder = await makeLab();

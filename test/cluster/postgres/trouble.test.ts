@@ -1,4 +1,4 @@
-/** What is found at an interval: all at once, so that one interval is waited for. */
+/** Problems detected by the periodic boundary check. The tests run concurrently so that they share one interval. */
 import { afterAll, beforeAll, describe, it } from "vitest";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { heldBy } from "../../support/fenceline/caller.ts";
@@ -18,7 +18,7 @@ const soon = { timeout: 60_000, interval: 500 };
 const interval = { timeout: 90_000, interval: 500 };
 const fenced = { status: "True", reason: "Guarded" };
 
-/** One after the other: two at once would meet at the event trigger. */
+/** Uses one shared connection, because concurrent changes to the event trigger would conflict. */
 const dropTrigger = (table: string) =>
   world.db.admin.query(`set session_replication_role = 'replica';
     alter event trigger fenceline_drop disable;
@@ -27,7 +27,7 @@ const dropTrigger = (table: string) =>
     set session_replication_role = 'origin'`);
 
 describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
-  it("falls within an interval after a trigger was dropped, with an event", async ({ expect }) => {
+  it("becomes Advisory and records an event after a trigger is dropped", async ({ expect }) => {
     const { resource, table } = await world.guarded();
     await expect.poll(() => world.status(resource), soon).toMatchObject({ guarantee: "Fenced" });
     await dropTrigger(table);
@@ -100,7 +100,7 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
     await expect.poll(() => world.condition(resource, "BoundaryGuarded"), interval).toMatchObject(fenced);
   });
 
-  it("names the Secret whose URL cannot be read", async ({ expect }) => {
+  it("names the Secret that contains an invalid URL", async ({ expect }) => {
     const guarded = await world.table();
     const { resource, namespace } = guarded;
     await world.cluster.apply(
@@ -116,9 +116,7 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
       });
   });
 
-  it("another login for the same database: bound anew, and the holder keeps its token", async ({
-    expect,
-  }) => {
+  it("rebinds after the database credentials change, and the holder keeps its token", async ({ expect }) => {
     const guarded = await world.guarded({ durationSeconds: 120 });
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);
@@ -144,7 +142,9 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
     expect(await caller.acquire(resource, { waitMs: 10_000 })).toMatchObject({ body: { token: "2" } });
   });
 
-  it("a guard for which another cluster issues is left alone, and that one is named", async ({ expect }) => {
+  it("reports a guard owned by another cluster and grants only after a manual takeover", async ({
+    expect,
+  }) => {
     const guarded = await world.table();
     const { resource, namespace } = guarded;
     await world.guard(guarded);
@@ -160,7 +160,7 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
       });
     expect(await world.condition(resource, "Ready")).toMatchObject({ status: "False" });
     expect((await caller.acquire(resource)).status).not.toBe(200);
-    // Taken over by hand, on record: above both.
+    // After a manual takeover, tokens continue above those of both clusters.
     const { issuer } = await world.status(resource);
     await world.sql("select fenceline.take_over($1, $2, 'moved')", [resource, issuer]);
     await expect
@@ -168,7 +168,7 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
       .toBeGreaterThan(7);
   });
 
-  it("without a boundary, or with one that learns late, overlap is only reduced", async ({ expect }) => {
+  it("is Advisory without a boundary or with OnFirstWrite", async ({ expect }) => {
     const late = await world.guarded({ advance: "OnFirstWrite" });
     expect((await world.status(late.resource)).guarantee).toBe("Advisory");
     const caller = await world.caller(late.namespace);

@@ -12,5 +12,5 @@ const account = await asController(cluster);
 const { client: admin, ...person } = await connect(cluster);
 afterAll(() => Promise.all([account[Symbol.asyncDispose](), person[Symbol.asyncDispose]()]));
 
-// The policies let nobody write what a copy would look like.
+// The admission policies prevent writing the status of a copied sequence, so those cases are disabled.
 storeContract("Status on the API server", () => statusHarness(account.client, { copies: false, admin }));

@@ -1,4 +1,4 @@
-/** Injection as the API server does it: defaults, other webhooks, admission by Pod Security, controllers' pods. */
+/** Tests injection on a real API server, with defaulting, other webhooks, Pod Security and workload controllers. */
 import { once } from "node:events";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
@@ -76,7 +76,7 @@ describe("a pod", () => {
       {},
       { containers: [{ name: "app", image: "app:1", resources: { limits: { cpu: "1", memory: "1Gi" } } }] },
     ],
-  ])("%s: what is stored is what was injected, defaults and all", async (name, notes, spec) => {
+  ])("%s: needs no further patch after API server defaulting", async (name, notes, spec) => {
     const stored = await create(named(optedIn(notes, spec), name));
     expect(stored.spec.initContainers?.[0]?.name).toBe("fenceline-agent");
     expect(inject(stored, settings)).toEqual({ outcome: "patch", patch: [], warnings: [] });
@@ -90,7 +90,7 @@ describe("a pod", () => {
     expect(tokens(stored.spec.initContainers?.[0]?.volumeMounts)).toEqual([]);
   });
 
-  test("is reviewed without waiting for large ones: the API server says how long its review is", async () => {
+  test("is reviewed with a Content-Length header, so it does not queue behind large reviews", async () => {
     const before = webhook.lengths.length;
     await create(named(optedIn(), "small"));
     const lengths = webhook.lengths.slice(before);
@@ -98,12 +98,12 @@ describe("a pod", () => {
     for (const length of lengths) expect(length).toBeLessThanOrEqual(bodyMaxBytes);
   });
 
-  test("is let in where Pod Security is restricted", async () => {
+  test("is admitted under the restricted Pod Security level", async () => {
     const stored = await create(named(optedIn({ "wait-timeout": "60" }, strict), "strict"), [], restricted);
     expect(stored.spec.initContainers).toHaveLength(2);
   });
 
-  test("takes ephemeral containers without being asked again", async () => {
+  test("accepts ephemeral containers without injecting them", async () => {
     const { metadata } = await create(named(optedIn(), "debugged"));
     const path = `/api/v1/namespaces/${ns}/pods/${metadata.name}`;
     const stored = JSON.parse(await cluster.kubectl(["get", "--raw", path]));
@@ -118,14 +118,14 @@ describe("a pod", () => {
     expect(after.spec.ephemeralContainers[0].volumeMounts).toBeUndefined();
   });
 
-  test("that cannot be injected is refused with the reason, and an event says so", async () => {
+  test("that cannot be injected is rejected with the reason, and the rejection is reported", async () => {
     const hosted = named(optedIn({}, { hostNetwork: true }), "host");
     const said = await refusal(kubectlWith(cluster, ["create", "-n", ns, "-f", "-"], hosted));
     expect(said).toContain("fenceline: the pod uses the host's network");
     expect(webhook.refused).toContainEqual(expect.objectContaining({ namespace: ns, resources: ["orders"] }));
   });
 
-  test("of a person comes with its warnings", async () => {
+  test("created by a user returns the injection warnings", async () => {
     const containers = [{ name: "app", image: "app:1", livenessProbe: { exec: { command: ["true"] } } }];
     const pod = named(optedIn({}, { containers }), "warned");
     const said = await refusal(
@@ -134,14 +134,14 @@ describe("a pod", () => {
     expect(said).toContain("the agent cannot forward");
   });
 
-  test("that does not ask is not touched", async () => {
+  test("that does not opt in is left unchanged", async () => {
     const plain = optedIn();
     const stored = await create({ ...plain, metadata: { name: "free" } });
     expect(stored.spec.initContainers).toBeUndefined();
   });
 });
 
-describe("pods of controllers", () => {
+describe("injects pods created by workload controllers", () => {
   const template = () => {
     const { metadata, spec } = optedIn();
     return {

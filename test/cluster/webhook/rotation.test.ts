@@ -1,4 +1,4 @@
-/** Certificates that the controller keeps itself, with its own rights, while pods are made all the time. */
+/** Tests controller-managed certificates with the shipped RBAC while pods are continuously created. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { imageRepository, injectPath, webhookName } from "../../../src/api/injection.ts";
 import { systemNamespace, systemService } from "../../../src/api/names.ts";
@@ -16,10 +16,10 @@ import { scoped } from "../../support/fenceline/webhook.ts";
 import { optedIn, type TestPod } from "../../support/pods.ts";
 import { refusal, resource } from "../crds/support.ts";
 
-// The names that the roles give rights on are there once only: a cluster of our own.
+// Dedicated cluster, because RBAC grants access to objects with fixed names.
 let lab: Lab;
 let ns: string;
-/** Without a FencedResource. */
+/** A namespace without a FencedResource. */
 let bare: string;
 let replicas: Controller[] = [];
 const secret = "fenceline-tls";
@@ -52,14 +52,14 @@ const inNamespace = async (namespace: string): Promise<string> =>
     .kubectl(["get", "cm", "fenceline-ca", "-n", namespace, "-o", String.raw`jsonpath={.data.ca\.crt}`])
     .catch(() => "");
 
-test("decision 10: the authorities are published in a namespace as soon as it has a FencedResource", async () => {
+test("publishes the CA bundle to a namespace once it has a FencedResource", async () => {
   expect(await inNamespace(ns)).toBe("");
   await lab.apply(resource(ns, "orders"));
   await expect.poll(() => inNamespace(ns), { timeout: 20_000 }).toContain("BEGIN CERTIFICATE");
   expect(await inNamespace(bare)).toBe("");
 });
 
-test("1,000 pods and more are made across a rotation of authority and certificate, and none is refused", async () => {
+test("admits at least 1,000 pods without a failure during CA and certificate rotation", async () => {
   const [{ server } = { server: "" }] = replicas;
   const url = `${server}${injectPath}`;
   const template = injectionWebhook({ systemNamespace, service: systemService });
@@ -79,7 +79,7 @@ test("1,000 pods and more are made across a rotation of authority and certificat
     }
   };
   await expect.poll(make, { timeout: 20_000 }).toBe("fenceline-agent");
-  // A pod that asks for what is not there has to start its agent to say so.
+  // A pod that references a missing resource still needs the CA, so that its agent can start and report the error.
   await client.post(`/api/v1/namespaces/${bare}/pods`, optedIn());
   await expect.poll(() => inNamespace(bare), { timeout: 20_000 }).toContain("BEGIN CERTIFICATE");
   const [before = ""] = splitBundle(await bundle());
@@ -87,7 +87,7 @@ test("1,000 pods and more are made across a rotation of authority and certificat
   let made = 0;
   let trusted = before;
   const results = new Map<string | undefined, number>();
-  // Until the authority of the beginning is trusted no longer: announced, promoted and retired.
+  // Continue through a full rotation (announce, promote, retire), until the initial CA is no longer trusted.
   while (made < 1_000 || trusted.includes(before)) {
     const batch = await Promise.all(Array.from({ length: 10 }, make));
     for (const each of batch) results.set(each, (results.get(each) ?? 0) + 1);
@@ -98,16 +98,16 @@ test("1,000 pods and more are made across a rotation of authority and certificat
     }
   }
   await transport.close();
-  console.log(`${made} pods across ${seen.size} authorities`);
+  console.log(`${made} pods across ${seen.size} CAs`);
   expect(Object.fromEntries(results)).toEqual({ "fenceline-agent": made });
   expect(seen.size).toBeGreaterThanOrEqual(2);
-  // Pods that run learn of it by their ConfigMap.
+  // Running pods receive the new bundle through the ConfigMap.
   await expect
     .poll(async () => splitBundle(await inNamespace(ns)).includes(before), { timeout: 20_000 })
     .toBe(false);
 }, 120_000);
 
-test("the webhook is down: labelled pods are refused in plain words, all others are made", async () => {
+test("rejects only labelled pods while the webhook is down", async () => {
   await Promise.all(replicas.map((replica) => replica.kill()));
   const create = (pod: object, ...args: string[]) =>
     lab.kubectl(["create", "-n", ns, "-f", "-", "--dry-run=server", ...args], { input: JSON.stringify(pod) });
@@ -120,7 +120,7 @@ test("the webhook is down: labelled pods are refused in plain words, all others 
       input: JSON.stringify(own),
     });
   }
-  // Set to be ignored: the policy refuses what would run unguarded. Without the policy too, it is made.
+  // With failurePolicy: Ignore, the admission policy rejects pods without an agent. Removing it too admits them.
   const patch = JSON.stringify([{ op: "replace", path: "/webhooks/0/failurePolicy", value: "Ignore" }]);
   await lab.kubectl(["patch", "mutatingwebhookconfiguration", webhookName, "--type=json", "-p", patch]);
   await expect

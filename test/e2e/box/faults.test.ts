@@ -4,7 +4,7 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 
 const lab = sharedNodes();
 
-/** A pod on one node that answers HTTP, and its address. */
+/** Starts an HTTP server pod on the given node. */
 const serve = async (node: number) => {
   const namespace = await lab.namespace();
   await lab.apply({
@@ -45,7 +45,7 @@ const serve = async (node: number) => {
   return { pod: lab.pod(namespace, "server"), answer };
 };
 
-test("a frozen pod is silent until it is thawed", async () => {
+test("a frozen pod does not respond until it is thawed", async () => {
   const { pod, answer } = await serve(1);
   await using fault = await pod.freeze();
   expect(await answer()).toBe("silent");
@@ -53,7 +53,7 @@ test("a frozen pod is silent until it is thawed", async () => {
   await expect.poll(answer, { timeout: 30_000 }).toBe("hello");
 });
 
-test("a pod can be cut from one address, or from all", async () => {
+test("a pod can be partitioned from one address or from all", async () => {
   const { pod, answer } = await serve(1);
   await using elsewhere = await pod.cut({ to: ["192.0.2.1"] });
   expect(await answer()).toBe("hello");
@@ -64,7 +64,7 @@ test("a pod can be cut from one address, or from all", async () => {
   await expect.poll(answer, { timeout: 30_000 }).toBe("hello");
 });
 
-test("a node that is cut off becomes NotReady, its pod runs on, and heals", async () => {
+test("a partitioned node becomes NotReady, keeps its pod running and recovers", async () => {
   const { pod, answer } = await serve(2);
   const node = lab.node(2);
   await using fault = await node.cut();
@@ -77,7 +77,7 @@ test("a node that is cut off becomes NotReady, its pod runs on, and heals", asyn
   await expect.poll(answer, { timeout: 30_000 }).toBe("hello");
 });
 
-test("a frozen node becomes NotReady, and goes on as if nothing was", async () => {
+test("a frozen node becomes NotReady and recovers when thawed", async () => {
   const { answer } = await serve(2);
   const node = lab.node(2);
   await using fault = await node.freeze();
@@ -87,7 +87,7 @@ test("a frozen node becomes NotReady, and goes on as if nothing was", async () =
   await expect.poll(answer, { timeout: 30_000 }).toBe("hello");
 });
 
-test("a node that lost its power takes its pods with it, and boots from its own disk", async () => {
+test("a powered-off node stops its pods and reboots from its disk", async () => {
   const { answer } = await serve(2);
   const node = lab.node(2);
   await using fault = await node.powerOff();
@@ -97,7 +97,7 @@ test("a node that lost its power takes its pods with it, and boots from its own 
   await serve(2);
 });
 
-test("the API server comes back with the same nodes", async () => {
+test("nodes are ready after an API server restart", async () => {
   await using fault = await lab.apiserver.kill();
   await fault.heal();
   await expect(Promise.all(lab.nodes.map((node) => node.untilReady()))).resolves.toHaveLength(2);

@@ -24,7 +24,7 @@ test("a Job completes, and its log can be read", async () => {
   expect(await lab.kubectl(["logs", "job/once", "-n", namespace])).toBe("the work is done\n");
 });
 
-test("pods of two nodes reach each other through a Service by its name, under the strictest pod security", async () => {
+test("restricted pods resolve and reach a Service across nodes", async () => {
   const namespace = await lab.namespace();
   await lab.kubectl(["label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted"]);
   const metadata = (name: string) => ({ name, namespace, labels: { role: name } });
@@ -73,7 +73,7 @@ test("pods of two nodes reach each other through a Service by its name, under th
   await expect.poll(fetched, { timeout: 30_000 }).toContain("hello");
 });
 
-test("no packet leaves the box", async () => {
+test("the sandbox has no route to external networks", async () => {
   await expect(
     lab.kubectl(["version", "--server=https://192.0.2.1:443", "--request-timeout=10s"]),
   ).rejects.toThrow(/network is unreachable/);

@@ -1,4 +1,4 @@
-/** What platforms do to an installation: nodes are drained, ports closed, and users given, as OpenShift does. */
+/** Tests platform behavior: node drains, firewalled ports and OpenShift-style assigned UIDs. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/api/names.ts";
 import { crds } from "../../../src/cli/commands/crds.ts";
@@ -12,12 +12,12 @@ const { openShop } = sharedInstallation(lab);
 const slowly = { timeout: 120_000, interval: 250 };
 const deployment = ["deployment/fenceline", "-n", systemNamespace];
 
-test("the image prints the definitions", async () => {
+test("the image prints the CRDs", async () => {
   const printed = await lab.kubectl(["exec", ...deployment, "--", "node", "/app/bin/fenceline.js", "crds"]);
   expect(printed).toBe(crds(false));
 });
 
-test("kubectl drain wants one flag for a pod with an agent, which then gives its resource back", async () => {
+test("kubectl drain requires --delete-emptydir-data, and the evicted pod releases its lease", async () => {
   const shop = await openShop({ durationSeconds: 3600, renewIntervalSeconds: 5 });
   await shop.job("drained", { spec: { nodeName: "node2" } });
   expect(await shop.writes("drained")).toBe("1");
@@ -31,13 +31,13 @@ test("kubectl drain wants one flag for a pod with an agent, which then gives its
   } finally {
     await lab.kubectl(["uncordon", "node2"]);
   }
-  // Long before its lease is over.
+  // The lease lasts an hour, so this Job can run only if it was released.
   await shop.job("next", { steps: 1 });
   await shop.completes("next");
   expect(await shop.turns()).toMatchObject([{ job: "drained" }, { job: "next", token: "2" }]);
 });
 
-test("a control plane that reaches no port but 10250: doctor finds it, and its command mends it", async () => {
+test("doctor detects a firewalled webhook port, and its command switches to port 10250", async () => {
   const namespace = await lab.namespace("firewall");
   const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
   const doctor = (...more: string[]) => cli(["doctor", ...more, ...flags], { version: "0.1.0" });
@@ -58,9 +58,9 @@ test("a control plane that reaches no port but 10250: doctor finds it, and its c
   }
 });
 
-test("controllers and agents run as whoever the platform says, with group 0", async () => {
+test("controllers and agents run with a platform-assigned UID and group 0", async () => {
   const given = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
-  // What OpenShift's admission does to the pods of a namespace.
+  // Simulates the security context that OpenShift admission assigns.
   const give = (securityContext: Partial<Record<keyof typeof given, number | null>>) => {
     const patch = { spec: { template: { spec: { securityContext } } } };
     return lab.kubectl(["patch", ...deployment, "--patch", JSON.stringify(patch)]);

@@ -1,4 +1,4 @@
-/** What the chart renders, and that the real API server takes it. */
+/** Checks the rendered chart and validates it against a real API server. */
 import { readFileSync, statSync } from "node:fs";
 import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
@@ -56,7 +56,7 @@ const own = [
   { kind: "Role", namespace: "fenceline-system", names: undefined, verbs: ["create"] },
 ];
 
-test("the image is small, says what it is, and runs as nobody in particular", async () => {
+test("the image is under 200 MB, has OCI labels and runs as non-root", async () => {
   const archive = await buildImage("0.1.0");
   const read = async <T>(name: string) => JSON.parse(await exec("tar", ["-xOf", archive, name])) as T;
   const [{ Config: name } = { Config: "" }] = await read<{ Config: string }[]>("manifest.json");
@@ -68,11 +68,11 @@ test("the image is small, says what it is, and runs as nobody in particular", as
 });
 
 describe("the chart", () => {
-  test("deploy/install.yaml is what it renders with its defaults", () => {
+  test("deploy/install.yaml matches the chart rendered with default values", () => {
     expect(readFileSync(install, "utf8"), "run npm run render").toBe(installManifest(helm));
   });
 
-  test("values.yaml holds every value, and the schema takes it", () => {
+  test("values.yaml contains every value and passes the schema", () => {
     const values: unknown = parse(readFileSync(path.join(root, "charts/fenceline/values.yaml"), "utf8"));
     expect(chartValues.parse(values)).toEqual(values);
   });
@@ -88,7 +88,7 @@ describe("the chart", () => {
       expect([...apiGroups, ...resources, ...verbs]).not.toContain("*");
   });
 
-  test("Secrets are readable in secretNamespaces, and otherwise only the certificate's", () => {
+  test("grants access only to the TLS Secret and Secrets in secretNamespaces", () => {
     expect(rightsOnSecrets(rendered())).toEqual(own);
     const shops = rightsOnSecrets(rendered("secretNamespaces={shop,depot}"));
     expect(shops).toHaveLength(4);
@@ -101,7 +101,7 @@ describe("the chart", () => {
     );
   });
 
-  test("whoever makes the certificate, it is good for both Services and for a port-forward", () => {
+  test("managed and cert-manager certificates cover both Services and localhost", () => {
     const names = [
       "fenceline.fenceline-system.svc",
       "fenceline.fenceline-system.svc.cluster.local",
@@ -117,7 +117,7 @@ describe("the chart", () => {
     expect(found.find(({ kind }) => kind === "Certificate")).toMatchObject({ spec: { dnsNames: names } });
   });
 
-  test("watchNamespaces gives Roles there, and leaves to the cluster what belongs to no namespace", () => {
+  test("watchNamespaces creates Roles and limits the ClusterRole to cluster-scoped resources", () => {
     const found = rendered("watchNamespaces={shop,depot}");
     const ofCluster = found.filter(
       ({ kind, metadata }) => kind === "ClusterRole" && metadata.name === "fenceline-controller",
@@ -144,12 +144,12 @@ describe("the chart", () => {
     );
   });
 
-  test("a misspelt value is refused by its name", () => {
+  test("rejects a misspelled value and names it", () => {
     expect(() => rendered("replicaz=3")).toThrow(/replicaz/);
     expect(() => rendered("agent.memroy=1Gi")).toThrow(/memroy/);
   });
 
-  test("what is off by default renders: certificates by cert-manager, ServiceMonitor, NetworkPolicy", () => {
+  test("renders the optional Certificate, ServiceMonitor and NetworkPolicy when enabled", () => {
     const kinds = (found: readonly Rendered[]) => found.map(({ kind }) => kind);
     const optional = ["Certificate", "ServiceMonitor", "NetworkPolicy"];
     for (const kind of optional) expect(kinds(rendered())).not.toContain(kind);
@@ -166,7 +166,7 @@ describe("the chart", () => {
     });
   });
 
-  test("doctor finds nothing wrong with it, and a bundle has logs and metrics of each replica", async () => {
+  test("doctor passes, and the support bundle has logs and metrics from each replica", async () => {
     const namespace = await lab.namespace("doctor");
     const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
     const found = await cli(["doctor", "--wait", "60", ...flags], { version: "0.1.0" });
@@ -182,16 +182,16 @@ describe("the chart", () => {
     expect(parse(stdout)).toMatchObject({ pods: [replica, replica], notRead: [] });
   });
 
-  test.each(["install.yaml", "kind/postgres.yaml"])("the API server takes deploy/%s", async (name) => {
+  test.each(["install.yaml", "kind/postgres.yaml"])("the API server accepts deploy/%s", async (name) => {
     const text = readFileSync(path.join(root, "deploy", name), "utf8");
-    // A dry run makes no namespace for the rest: it goes to one that is there.
+    // A dry run does not create the namespace, so use an existing one.
     const input = text.replaceAll("namespace: shop", "namespace: default");
     const options = ["--server-side", "--force-conflicts", "--dry-run=server"];
     const said = await lab.kubectl(["apply", ...options, "-f", "-"], { input });
     expect(said.trim().split("\n")).toHaveLength(objects(text).length);
   });
 
-  test("our pods may run where Pod Security is restricted", async () => {
+  test("the chart's pods satisfy the restricted Pod Security level", async () => {
     const namespace = await lab.namespace("restricted");
     await lab.kubectl([
       "label",

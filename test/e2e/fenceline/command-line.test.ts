@@ -1,4 +1,4 @@
-/** Commands to the coordinator from a machine outside of the cluster, by a kubeconfig alone. */
+/** Runs CLI commands against the coordinator from outside the cluster, using only a kubeconfig. */
 import { test } from "vitest";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
@@ -8,7 +8,7 @@ import { cli } from "../../unit/cli/in-process.ts";
 const lab = sharedNodes();
 const { openShop } = sharedInstallation(lab);
 
-test("an operator takes a resource away from a pod, and a command here has it next", async ({ expect }) => {
+test("an operator force-releases a pod's lease, and a local exec acquires it next", async ({ expect }) => {
   const shop = await openShop({ durationSeconds: 60, renewIntervalSeconds: 5 });
   await shop.job("import");
   expect(await shop.writes("import")).toBe("1");
@@ -30,7 +30,7 @@ test("an operator takes a resource away from a pod, and a command here has it ne
   const running = cli(["exec", "--resource", shop.resource, ...flags, "--", "sleep", "12"], { process });
   const state = async () => (await cli(["get", shop.resource, "-o", "json", ...cluster])).stdout;
   await expect.poll(state, { timeout: 30_000 }).toContain('"highestToken": "2"');
-  // The pods that it speaks to go away, and others come.
+  // Replace the controller pods while the command is connected to one of them.
   const pods = ["pods", "-l", "app.kubernetes.io/name=fenceline", "-n", "fenceline-system"];
   await lab.kubectl(["delete", ...pods, "--wait=false"]);
   const { code, stderr } = await running;

@@ -1,6 +1,6 @@
 /**
- * What happens to the installation itself while twenty pods hold a resource each: nobody loses what outlasts the trouble.
- * The tests follow one another, as there is one installation.
+ * Disrupts the installation while twenty pods each hold a resource. No holder may lose a lease that outlasts the
+ * disruption. The tests run sequentially because they share one installation.
  */
 import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -25,7 +25,7 @@ beforeAll(async () => {
 });
 afterAll(() => holders?.[0]?.kubectl("delete", "jobs", "--all", "--wait=false"));
 
-/** Each holds on, writes on, and never had another token. */
+/** Asserts that every holder still holds its lease and is writing under its original token. */
 const nobodyLost = async () => {
   const before = await Promise.all(holders.map(async (shop) => (await shop.rows()).length));
   for (const [index, shop] of holders.entries()) {
@@ -36,7 +36,7 @@ const nobodyLost = async () => {
   }
 };
 
-/** A Job of somebody else gets its resource and ends: the installation serves. */
+/** Asserts that a new Job can acquire a resource and complete. */
 const serves = async () => {
   const shop = await openShop();
   await shop.job("another", { steps: 3 });
@@ -63,26 +63,26 @@ test("holders keep their leases when the TLS Secret is deleted", async () => {
   await nobodyLost();
 });
 
-test("both coordinators are rolled, then their authority is rotated: nobody loses, no token changes", async () => {
-  // Certificates of minutes, so that somebody looks after them three times a minute.
+test("holders keep their leases and tokens through a rolling restart and a CA rotation", async () => {
+  // Short-lived certificates make the controller reconcile them three times a minute.
   await using short = await configure(lab, ({ certificate }) => {
     certificate.managed.servingSeconds = 400;
   });
   await nobodyLost();
   const before = await certificates();
   const days = (count: number) => wallTime(systemClock.wall() + BigInt(count) * 86_400_000_000n);
-  // The next authority, as it stands after it was announced for two days.
+  // Simulate a next CA that was announced two days ago.
   const next = await issueAuthority("the next", { from: days(-2), until: days(300) });
   await change({ "next.crt": next.cert, "next.key": next.key });
   await expect.poll(async () => (await certificates())["authority.crt"], slowly).toBe(next.cert);
   expect(splitBundle((await certificates())["ca.crt"] ?? "")).toContain(before["authority.crt"]);
-  // From here on every new connection meets a certificate of the new authority.
+  // After this restart, new connections get a certificate signed by the new CA.
   await short.heal();
   await nobodyLost();
   await serves();
 });
 
-test("the keys of the coordinators' certificate and of its authority are damaged: they make others, and nobody loses", async () => {
+test("regenerates corrupted serving and CA keys without losing a lease", async () => {
   await change({ "tls.key": "no key at all", "authority.key": "no key at all" });
   await roll(lab);
   const { "tls.crt": cert = "", "tls.key": key = "" } = await certificates();
@@ -91,7 +91,7 @@ test("the keys of the coordinators' certificate and of its authority are damaged
   await serves();
 });
 
-/** Writes without any token, as the coordinators' metrics count them. */
+/** Reads the number of writes rejected for a missing token from the controllers' metrics. */
 const missingTokens = async () => {
   const pods = ["pods", "-n", systemNamespace, "-l=app.kubernetes.io/name=fenceline"];
   const addresses = await lab.kubectl(["get", ...pods, "-o=jsonpath={.items[*].status.podIP}"]);
@@ -104,7 +104,7 @@ const missingTokens = async () => {
   return Math.max(...counts);
 };
 
-test("no coordinator is there: labelled pods are refused in plain words, others run, and its own come back", async () => {
+test("with no coordinator, rejects labelled pods but admits other pods and its own", async () => {
   const shop = await openShop();
   const failurePolicy = (value: string) =>
     lab.kubectl([
@@ -131,7 +131,7 @@ test("no coordinator is there: labelled pods are refused in plain words, others 
     await shop.job("first");
     await refusal('failed calling webhook "inject.fenceline.dev"');
     await shop.job("unlabelled", { labels: {}, steps: 1, spec: {} });
-    // It runs, and as it has no token the database takes nothing of it.
+    // The pod runs, but the database rejects its writes because it has no token.
     await expect.poll(() => shop.log("unlabelled").catch(() => ""), slowly).toContain("FNC02");
     await failurePolicy("Ignore");
     await shop.job("ignored");
@@ -145,14 +145,14 @@ test("no coordinator is there: labelled pods are refused in plain words, others 
     await policyDoes("Deny");
     await scale(lab, 2);
   }
-  // Those without a token try on, and whoever looks after the database counts again.
+  // The pods without a token keep retrying, and the restarted controller counts their rejections.
   await expect.poll(missingTokens, slowly).toBeGreaterThan(0);
   await shop.kubectl("delete", "jobs", "--all", "--wait=false");
   await nobodyLost();
   await serves();
 });
 
-test("the API server is away for longer than a lease: its holder loses, one other follows, and all who had longer hold on", async () => {
+test("an API server outage transfers a shorter lease to a waiter and preserves longer leases", async () => {
   const shop = await openShop();
   await shop.job("old", { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 120 } });
   expect(await shop.writes("old")).toBe("1");
@@ -161,7 +161,7 @@ test("the API server is away for longer than a lease: its holder loses, one othe
   const state = await (await shop.handle("old")).file("worker", `/var/run/fenceline/${shop.name}/state`);
   await using away = await lab.apiserver.kill();
   await expect.poll(() => readFile(state, "utf8"), slowly).toBe("lost");
-  // Nobody took over, so the database still takes what it writes.
+  // There has been no takeover, so the database still accepts the old token.
   const { length } = await shop.rows();
   await expect.poll(async () => (await shop.rows()).length, slowly).toBeGreaterThan(length);
   await away.heal();

@@ -1,6 +1,6 @@
 /**
- * Jobs that hold a resource: how their pods and agents end, and what becomes of holders that are slow and not dead. The
- * rows of the database decide. In one file, as most of them wait most of the time.
+ * Tests Jobs that hold a resource: pod and agent termination, and holders that are slow but alive. Results are checked
+ * against database rows. The tests mostly wait, so they share one file and run concurrently.
  */
 import { describe, type ExpectStatic, test } from "vitest";
 import type { Fault } from "../../harness/local-cluster/faults.ts";
@@ -15,12 +15,12 @@ const lab = sharedNodes();
 const { openShop, openShops } = sharedInstallation(lab);
 const slowly = { timeout: 120_000, interval: 250 };
 const agent = "fenceline-agent";
-/** Does not obey the kubelet's signal before it was refused and heard why. */
+/** A worker that ignores SIGTERM until a write is rejected and its agent reports the loss. */
 const stubborn = { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 120 } };
 
 describe.concurrent("a Job that holds its resource", () => {
   if (process.env["FENCELINE_LONG"] !== undefined)
-    test("its service account is made anew: a token of the old one counts no more, and the next Job gets its own", async ({
+    test("fails when its service account is recreated, and the next Job gets a higher token", async ({
       expect,
     }) => {
       const shop = await openShop();
@@ -30,7 +30,7 @@ describe.concurrent("a Job that holds its resource", () => {
       expect(await shop.writes("old")).toBe("1");
       await shop.kubectl("delete", "serviceaccount/importer");
       await shop.kubectl("create", "serviceaccount", "importer");
-      // The coordinator remembers for a minute whom it believed.
+      // The coordinator caches authentication results for a minute.
       await expect.poll(() => shop.phase("old"), slowly).toBe("Failed");
       expect(await shop.log("old", agent)).toContain("does not accept the bearer token");
       await shop.job("new", { ...account, steps: 3 });
@@ -40,7 +40,7 @@ describe.concurrent("a Job that holds its resource", () => {
       expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
     });
 
-  test("writes under its token, completes, and gives the resource back", async ({ expect }) => {
+  test("writes under its token, completes and releases the lease", async ({ expect }) => {
     const shop = await openShop();
     await shop.job("import", { steps: 5 });
     await shop.completes("import");
@@ -51,9 +51,7 @@ describe.concurrent("a Job that holds its resource", () => {
       .toEqual(expect.arrayContaining(["TokenGranted", "LeaseReleased"]));
   });
 
-  test("completes whatever its agent exits with, and the resource is free for the next", async ({
-    expect,
-  }) => {
+  test("completes and frees the resource regardless of the agent's exit code", async ({ expect }) => {
     const codes = [0, 1, 137, 143];
     const shops = await openShops(codes.length, {
       durationSeconds: 60,
@@ -70,18 +68,16 @@ describe.concurrent("a Job that holds its resource", () => {
         await pod.kill("worker", "SIGINT");
         await shop.completes(job);
         expect(await shop.container(job, agent)).toMatchObject({ state: { terminated: { exitCode: code } } });
-        // It gave nothing back: that its pod has ended is seen from outside, long before the lease runs out.
+        // The agent did not release. The controller does so when it sees the pod finish, long before the lease expires.
         await expect.poll(() => shop.holder(), slowly).toBeUndefined();
         expect(await shop.turns()).toMatchObject([{ job, token: "1" }]);
       }),
     );
   });
 
-  test("its pod is deleted with work left for several leases: it holds the resource until that is done", async ({
-    expect,
-  }) => {
+  test("keeps renewing after its pod is deleted until the work finishes", async ({ expect }) => {
     const shop = await openShop();
-    // 25 s or a minute of work: a lease lasts 10 s.
+    // 25 s of work (60 s in the long run), against a lease duration of 10 s.
     const steps = process.env["FENCELINE_LONG"] === undefined ? 125 : 300;
     await shop.job("old", { ...stubborn, steps });
     expect(await shop.writes("old")).toBe("1");
@@ -96,7 +92,7 @@ describe.concurrent("a Job that holds its resource", () => {
     ]);
   });
 
-  test("of two, one waits until the other has ended, and gets a higher token", async ({ expect }) => {
+  test("blocks a second Job, which then gets a higher token", async ({ expect }) => {
     const shop = await openShop();
     await shop.job("first", { steps: 10 });
     expect(await shop.writes("first")).toBe("1");
@@ -104,7 +100,7 @@ describe.concurrent("a Job that holds its resource", () => {
     await shop.completes("first");
     await shop.completes("second");
     const turns = await shop.turns();
-    // Of two replicas that try at once, one may leave a gap.
+    // Two replicas granting concurrently may leave a gap in the tokens.
     const token = turns[1]?.token ?? "0";
     expect(BigInt(token)).toBeGreaterThan(1n);
     expect(turns).toEqual([
@@ -113,9 +109,7 @@ describe.concurrent("a Job that holds its resource", () => {
     ]);
   });
 
-  test("refused once, it is not tried again, and what depends on the refused step is not done", async ({
-    expect,
-  }) => {
+  test("does not retry a rejected write or run the step that depends on it", async ({ expect }) => {
     const shop = await openShop();
     const report = { "fenceline.dev/on-loss": "Report" };
     await shop.job("old", { env: { ON_REFUSAL: "stop" }, annotations: report });
@@ -135,12 +129,12 @@ describe.concurrent("a Job that holds its resource", () => {
   });
 });
 
-describe.concurrent("a holder whose pod or agent ends badly", () => {
-  test("the agent is killed beside a running app: it takes up its right again, under the same token", async ({
+describe.concurrent("abnormal termination of a holder's pod or agent", () => {
+  test("a killed agent resumes its lease with the same token while the application runs", async ({
     expect,
   }) => {
     const shop = await openShop({ durationSeconds: 15, renewIntervalSeconds: 5 });
-    // The kubelet would stop the app where the agent needs more than 3 s to come back: on a busy machine it may.
+    // Use Report, so that the kubelet does not stop the application if the agent restarts slowly on a busy machine.
     await shop.job("import", { steps: 60, annotations: { "fenceline.dev/on-loss": "Report" } });
     expect(await shop.writes("import")).toBe("1");
     await (await shop.handle("import")).kill(agent);
@@ -150,7 +144,7 @@ describe.concurrent("a holder whose pod or agent ends badly", () => {
     await expect.poll(() => shop.holder(), slowly).toBeUndefined();
   });
 
-  test("the agent dies again and again: its app does not go on without one, and the next Job gets a higher token", async ({
+  test("a crash-looping agent stops the application, and the next Job gets a higher token", async ({
     expect,
   }) => {
     const shop = await openShop();
@@ -161,7 +155,7 @@ describe.concurrent("a holder whose pod or agent ends badly", () => {
     const restarted = async () =>
       (await shop.phase("old")) === "Failed" || (await shop.container("old", agent))?.restartCount === 1;
     await expect.poll(restarted, slowly).toBe(true);
-    // From the second time on its kubelet waits for longer than the app may be without an agent.
+    // From the second crash, the kubelet's restart backoff exceeds the time the application may run without an agent.
     if ((await shop.phase("old")) === "Running") await pod.kill(agent);
     await expect.poll(() => shop.phase("old"), slowly).toBe("Failed");
     expect(await shop.container("old", "worker")).toMatchObject({ state: { terminated: { exitCode: 143 } } });
@@ -172,9 +166,7 @@ describe.concurrent("a holder whose pod or agent ends badly", () => {
     expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
   });
 
-  test("deleted by force: nobody can tell that it ended, so its lease decides, and the next token is higher", async ({
-    expect,
-  }) => {
+  test("the next Job gets a higher token after the holder's pod is force-deleted", async ({ expect }) => {
     const shop = await openShop();
     await shop.job("old");
     expect(await shop.writes("old")).toBe("1");
@@ -188,7 +180,7 @@ describe.concurrent("a holder whose pod or agent ends badly", () => {
     expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
   });
 
-  test("a pod with a slow preStop holds until its app has ended; the next one of its name has a token of its own", async ({
+  test("a pod holds its lease through a slow preStop hook, and its same-named replacement gets a new token", async ({
     expect,
   }) => {
     const shop = await openShop();
@@ -201,20 +193,18 @@ describe.concurrent("a holder whose pod or agent ends badly", () => {
     await expect.poll(() => shop.container("new", agent), slowly).toMatchObject({ started: false });
     await shop.kubectl("delete", "pod/old-0", "--wait=false");
     await shop.completes("new");
-    // The old pod's successor comes before the other Job, or after it.
+    // The replacement pod and the Job may acquire in either order.
     await expect.poll(async () => (await shop.turns()).length, slowly).toBe(3);
     const turns = await shop.turns();
     expect(turns.map(({ job }) => job).toSorted()).toEqual(["new", "old", "old"]);
     for (const [index, { token }] of turns.slice(1).entries())
       expect(BigInt(token)).toBeGreaterThan(BigInt(turns[index]?.token ?? "0"));
-    // Nobody took over from one that still wrote.
+    // No rejections means that no takeover happened while a holder was still writing.
     expect((await shop.db.mark(shop.resource)).refused).toBe("0");
     await shop.kubectl("delete", "statefulset/old", "--wait=false");
   });
 
-  test("an app that never starts, for an init container of its own fails: its pod ends, and gives back", async ({
-    expect,
-  }) => {
+  test("a pod whose init container fails releases the lease", async ({ expect }) => {
     const shop = await openShop({ durationSeconds: 60, renewIntervalSeconds: 5 });
     const fails = {
       name: "prepare",
@@ -229,11 +219,9 @@ describe.concurrent("a holder whose pod or agent ends badly", () => {
     expect(await shop.events()).toEqual(expect.arrayContaining(["TokenGranted", "LeaseReleased"]));
   });
 
-  test("a Job replaced while its old pod still ends: one token each, and never the same", async ({
-    expect,
-  }) => {
+  test("a Job that replaces a still-terminating one waits and gets a higher token", async ({ expect }) => {
     const shop = await openShop();
-    // It works on for longer than its lease.
+    // The old worker keeps running for longer than the lease duration.
     await shop.job("old", { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 30 } });
     expect(await shop.writes("old")).toBe("1");
     await shop.kubectl("delete", "job/old", "--wait=false");
@@ -242,14 +230,14 @@ describe.concurrent("a holder whose pod or agent ends badly", () => {
     const turns = await shop.turns();
     expect(turns.map(({ job }) => job)).toEqual(["old", "new"]);
     expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
-    // Five rows a second at most, and a lease of ten: its agent renewed while it worked on.
+    // At most 5 rows/s with a 10 s lease: more than 50 rows proves that the agent kept renewing.
     expect(turns[0]?.rows).toBeGreaterThan(50);
   });
 });
 
-describe.concurrent("a holder slow beyond its lease, after another took over", () => {
+describe.concurrent("a holder that stalls past its lease and is superseded", () => {
   test.for(Object.keys(causes))(
-    "%s: it learns that it lost, what it writes is refused, and it is stopped",
+    "%s: the loss is reported, writes are rejected and the pod is stopped",
     async (name, { expect }) => {
       const shop = await openShop();
       await shop.job("old", stubborn);
@@ -276,7 +264,7 @@ describe.concurrent("a holder slow beyond its lease, after another took over", (
   );
 });
 
-test.concurrent("an agent whose event loop was blocked beyond the lease: its first word is that it lost", async ({
+test.concurrent("an agent whose event loop was blocked past the lease reports the loss in its first response", async ({
   expect,
 }) => {
   const shop = await openShop();
@@ -295,8 +283,8 @@ test.concurrent("an agent whose event loop was blocked beyond the lease: its fir
   expect((await shop.turns()).map(({ job }) => job)).toEqual(["old", "new"]);
 });
 
-describe.concurrent("one, two or three renewals are lost", () => {
-  /** `neighbour` tells how many renewals a holder sends meanwhile. */
+describe.concurrent("missed renewals", () => {
+  /** Injects the fault for one, two and three renewal intervals, measured by the unaffected holder `neighbour`. */
   const survives = async (expect: ExpectStatic, fault: (pod: PodHandle) => Promise<Fault>) => {
     const lease = { durationSeconds: 60, renewIntervalSeconds: 2 };
     const [shop, neighbour] = (await openShops(2, lease)) as [Shop, Shop];
@@ -306,7 +294,7 @@ describe.concurrent("one, two or three renewals are lost", () => {
     const pod = await shop.handle("worker");
     for (const count of [1, 2, 3]) {
       await using open = await fault(pod);
-      // The first one that is seen may have been sent before.
+      // The first observed renewal may have been sent before the fault.
       await neighbour.renews(count + 1);
       await open.heal();
       await shop.renews(1);
@@ -322,17 +310,17 @@ describe.concurrent("one, two or three renewals are lost", () => {
     return new Set(states);
   };
 
-  test("dropped on their way: in doubt meanwhile", async ({ expect }) => {
+  test("reports uncertain but keeps the lease when up to three renewals are dropped", async ({ expect }) => {
     const states = await survives(expect, (pod) => cutFromCoordinator(lab, pod));
     expect(states).toEqual(new Set(["held", "uncertain"]));
   });
 
-  test("not sent for want of a processor", async ({ expect }) => {
+  test("keeps the lease during brief CPU starvation", async ({ expect }) => {
     const states = await survives(expect, (pod) => pod.starve("fenceline-agent"));
     expect(states).not.toContain("lost");
   });
 
-  test("more than the lease allows: lost, once and for good", async ({ expect }) => {
+  test("loses the lease permanently when renewals fail for the whole lease duration", async ({ expect }) => {
     const shop = await openShop();
     await shop.job("old", { annotations: { "fenceline.dev/on-loss": "Report" } });
     expect(await shop.writes("old")).toBe("1");

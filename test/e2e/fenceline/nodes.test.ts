@@ -1,4 +1,4 @@
-/** Holders whose node is lost, with another node to take over. The rows of the database decide. */
+/** Tests takeover by another node when a holder's node fails. Results are checked against database rows. */
 import { expect, test } from "vitest";
 import type { Node } from "../../harness/local-cluster/node.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
@@ -15,13 +15,13 @@ const faults = {
 };
 
 test.for(Object.entries(faults))(
-  "a node %s: the other takes over, and nothing of the first is accepted when it is back",
+  "node %s: a pod on another node takes over, and no later write of the old holder is accepted",
   async ([, fault]) => {
     const shop = await openShop();
     const onNode = (number: number) => ({ spec: { nodeName: `node${number}` } });
     await shop.job("old", onNode(2));
     expect(await shop.writes("old")).toBe("1");
-    // It waits already when the node is lost.
+    // The second Job is already waiting when the node fails.
     await shop.job("new", { ...onNode(1), steps: 5 });
     await expect
       .poll(() => shop.container("new", "fenceline-agent"), slowly)

@@ -1,7 +1,7 @@
 /**
- * What can go wrong with an attempt at a task, in real pods: who owns the task before and after, under which token, how
- * many of its steps were done, how often a bank outside was asked to charge, and where it ends, as docs/guides/tasks.md says it.
- * Each step is a row, written once whoever does it.
+ * Injects faults into task attempts in real pods and compares the results with the table in docs/guides/tasks.md: the
+ * owner before and after, the token, completed steps, charges at an external bank, and the final state. Each step is a
+ * row that must be written once across all attempts.
  */
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -17,11 +17,11 @@ import { cutFromCoordinator } from "../../support/e2e/slow-holder.ts";
 const lab = sharedNodes();
 const { openShop } = sharedInstallation(lab);
 const slowly = { timeout: 120_000, interval: 250 };
-/** One that a busy machine can keep while three containers start. */
+/** Long enough for a busy machine to keep the lease while three containers start. */
 const lease = { durationSeconds: 15, renewIntervalSeconds: 3 };
 const steps = 40;
 
-/** The requests that reached the bank, by their path: each task has its own. It compares no keys, and does as it is told. */
+/** Requests received by the bank, by path (one per task). The bank ignores idempotency keys, so duplicates are counted. */
 const charges = new Map<string, number>();
 const bank = createServer(({ url = "" }, response) => {
   charges.set(url, (charges.get(url) ?? 0) + 1);
@@ -30,12 +30,12 @@ const bank = createServer(({ url = "" }, response) => {
 beforeAll(() => new Promise<void>((resolve) => void bank.listen(0, boxAddress, resolve)));
 afterAll(() => void bank.close());
 
-/** Where attempts at the task of a shop charge. */
+/** Environment variable with the bank URL for this shop's task. */
 const bankOf = ({ resource }: Shop) => ({
   BANK: `http://${boxAddress}:${(bank.address() as AddressInfo).port}/${resource}`,
 });
 
-/** The table of the guide, by what goes wrong. */
+/** Rows of the guide's table, keyed by fault. The test titles below must match these keys. */
 const guide = new Map(
   readFileSync(path.join(import.meta.dirname, "../../../docs/guides/tasks.md"), "utf8")
     .split("\n")
@@ -43,7 +43,7 @@ const guide = new Map(
     .map((line) => [line.split(" | ")[0]?.slice(2), line]),
 );
 
-/** Waits for the end of the task, compares its row with the guide's, and answers the outcomes of its attempts. */
+/** Waits for the task to succeed, compares the result with the guide's row and returns the attempts' outcomes. */
 const end = async (
   expect: ExpectStatic,
   shop: Shop,
@@ -66,7 +66,7 @@ const end = async (
   );
 };
 
-/** A task whose first attempt has begun to write. */
+/** Starts a task and waits until its first attempt has written a row. */
 const begun = async ({ env, ...pod }: Parameters<Shop["task"]>[2] = {}): Promise<Shop> => {
   const shop = await openShop(lease);
   await shop.task("import", steps, { ...pod, env: { ...bankOf(shop), ...env } });
@@ -77,9 +77,9 @@ const begun = async ({ env, ...pod }: Parameters<Shop["task"]>[2] = {}): Promise
 const report = { annotations: { "fenceline.dev/on-loss": "Report" } };
 const done = "import-2 Succeeded Completed";
 
-test("the guide has a row for each of them", ({ expect }) => expect(guide.size).toBe(7));
+test("the guide has a row for each of the seven faults", ({ expect }) => expect(guide.size).toBe(7));
 
-describe.concurrent("one attempt at a time counts, and each step is done once", () => {
+describe.concurrent("a task has one current attempt and commits each step once", () => {
   test("the worker is killed", async ({ expect, task: { name } }) => {
     const shop = await begun();
     await (await shop.handle("import-1")).kill("worker");
@@ -87,7 +87,7 @@ describe.concurrent("one attempt at a time counts, and each step is done once", 
   });
 
   test("the worker cannot reach the coordinator and keeps running", async ({ expect, task: { name } }) => {
-    // Its work takes longer than its lease.
+    // The work takes longer than the lease duration.
     const shop = await begun({ env: { PAUSE_MS: "700" } });
     await using _ = await cutFromCoordinator(lab, await shop.handle("import-1"));
     expect(await end(expect, shop, name)).toEqual([expect.stringMatching(/^import-1 Moved Lease/), done]);
@@ -106,11 +106,11 @@ describe.concurrent("one attempt at a time counts, and each step is done once", 
     await using frozen = await (await shop.handle("import-1")).freeze();
     await shop.writes("import-2");
     await frozen.heal();
-    // Neither its row nor its request leaves a trace.
+    // Both the superseded attempt's write and its charge are rejected.
     await expect
       .poll(() => shop.log("import-1"), slowly)
       .toMatch(/^charge import-1-\S+ stale_fencing_token$/m);
-    // The API server may hear later than the database that a container runs.
+    // The container may write to the database before the API server reports it as running.
     const said = () => shop.log("import-2").catch(() => "");
     await expect.poll(said, slowly).toContain("charge all done before");
     expect(await end(expect, shop, name)).toEqual(["import-1 Moved LeaseExpired", done]);
@@ -160,7 +160,7 @@ describe.concurrent("one attempt at a time counts, and each step is done once", 
   });
 });
 
-/** How many effects outside ended tasks came to, over all replicas. */
+/** Sums the side effects of finished tasks over all replicas' metrics. */
 const effectsCounted = async (): Promise<number> => {
   const system = "/api/v1/namespaces/fenceline-system/pods";
   const { items } = JSON.parse(

@@ -1,4 +1,4 @@
-/** What people see of a pod that waits: nothing that looks ill, and whom or what it waits for. */
+/** A waiting pod must report what it is waiting for without appearing unhealthy. */
 import { describe, test } from "vitest";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
@@ -15,7 +15,7 @@ interface Event {
   regarding: { name: string };
 }
 
-/** Of the Job's pod, as `kubectl describe` shows them. */
+/** Returns the events of the Job's pod. */
 const eventsOf = async (shop: Shop, job: string): Promise<Event[]> => {
   const { metadata } = await shop.pod(job);
   const text = await shop.kubectl("get", "events.events.k8s.io", "-o", "json");
@@ -27,8 +27,8 @@ const notes = (events: Event[], of: Partial<Event>): string[] =>
     (of.type ?? type) === type && (of.reason ?? reason) === reason ? [note] : [],
   );
 
-describe.concurrent("a pod that waits", () => {
-  test("for another one: no warning, the agent and an event name the holder, and it starts when its turn comes", async ({
+describe.concurrent("a waiting pod", () => {
+  test("names the holder in its log and an event, causes no warnings, and starts after the release", async ({
     expect,
   }) => {
     const shop = await openShop({ durationSeconds: 15, renewIntervalSeconds: 2 });
@@ -41,7 +41,7 @@ describe.concurrent("a pod that waits", () => {
     await expect
       .poll(async () => notes(await eventsOf(shop, "second"), { reason: "Waiting" }), slowly)
       .toEqual([expect.stringMatching(why)]);
-    // The kubelet could have asked several times meanwhile.
+    // Wait long enough for several kubelet probes.
     await shop.renews(3);
     expect(await shop.container("second", agent)).toMatchObject({ started: false, restartCount: 0 });
     await shop.kubectl("delete", "job/first", "--wait=false");
@@ -49,7 +49,7 @@ describe.concurrent("a pod that waits", () => {
     expect(notes(await eventsOf(shop, "second"), { type: "Warning" })).toEqual([]);
   });
 
-  test("for a boundary without a guard: both name it, and the command that helps", async ({ expect }) => {
+  test("names an unguarded boundary and the fix in its log and an event", async ({ expect }) => {
     const shop = await openShop();
     const name = "unguarded";
     const boundary = {

@@ -1,4 +1,4 @@
-/** The life of an installation under Helm: upgraded, rolled back, taken away and put back, with live holders. */
+/** Tests Helm upgrade, rollback, uninstall and reinstall with live holders. */
 import { beforeAll, expect, test } from "vitest";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { helm, loadImage, release, upgrade } from "../../support/e2e/installation.ts";
@@ -13,7 +13,7 @@ beforeAll(async () => {
   await loadImage(lab, "0.1.1");
 });
 
-/** It writes on under the same token: twenty rows more than now. */
+/** Asserts that the holder writes over twenty more rows under the same token. */
 const goesOn = async (shop: Shop, token: string) => {
   const { length } = await shop.rows();
   await expect.poll(async () => (await shop.rows()).length, slowly).toBeGreaterThan(length + 20);
@@ -23,7 +23,7 @@ const goesOn = async (shop: Shop, token: string) => {
 const images = () =>
   lab.kubectl(["get", "deployment/fenceline", "-n", "fenceline-system", "-o=jsonpath={..image}"]);
 
-test("upgraded and rolled back under a holder: it keeps its lease and its token", async () => {
+test("a holder keeps its lease and token through an upgrade and a rollback", async () => {
   const shop = await openShop();
   await shop.job("holder");
   const token = await shop.writes("holder");
@@ -36,12 +36,12 @@ test("upgraded and rolled back under a holder: it keeps its lease and its token"
   await shop.kubectl("delete", "job/holder", "--wait=false");
 });
 
-test("uninstalled and installed again: resources and sequences stay, a holder writes on, nobody else does, and tokens go on", async () => {
+test("uninstall and reinstall preserve resources, sequences, fencing and token order", async () => {
   const shop = await openShop({ durationSeconds: 60, renewIntervalSeconds: 10 });
   await shop.job("old", { annotations: { "fenceline.dev/on-loss": "Report" } });
   expect(await shop.writes("old")).toBe("1");
   await helm(lab, ["uninstall", release, "--wait", "--timeout", "120s"]);
-  // What remembers is still there, and nothing waits for a finalizer.
+  // Resources and sequences survive the uninstall, which waits for no finalizer.
   expect(await shop.kubectl("get", `fr/${shop.name}`, "-o=jsonpath={.metadata.name}")).toBe(shop.name);
   expect(await lab.kubectl(["get", "fs", "-o=jsonpath={.items[*].spec.resource}"])).toContain(shop.resource);
   await goesOn(shop, "1");
@@ -62,7 +62,7 @@ test("uninstalled and installed again: resources and sequences stay, a holder wr
   expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
 });
 
-test("watchNamespaces: Jobs run in the namespaces that it names, and are refused elsewhere", async () => {
+test("watchNamespaces: Jobs run in the listed namespaces and are rejected elsewhere", async () => {
   const [served, other] = [await openShop(), await openShop()];
   await upgrade(lab, "0.1.0", { watchNamespaces: [served.namespace] });
   try {

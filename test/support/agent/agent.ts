@@ -1,4 +1,4 @@
-/** The real agent process on ports of its own, with folders that a restarted one finds again. */
+/** Runs the real agent process on free ports, with directories that persist across restarts. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, readFile } from "node:fs/promises";
@@ -12,12 +12,12 @@ export interface AgentOptions {
   server: string;
   caFile: string;
   tokenFile: string;
-  /** Of this pod: its volumes outlive its processes. */
+  /** Directory that replaces the pod's volumes and outlives the process. */
   folder: string;
   resources?: string;
   namespace?: string;
   env?: Record<string, string>;
-  /** Of Node, before the script. */
+  /** Node.js arguments, placed before the script. */
   nodeArgs?: readonly string[];
 }
 
@@ -38,19 +38,19 @@ export interface AgentProcess {
   probePort: number;
   get(path: string): Promise<Reply>;
   post(path: string, body?: unknown): Promise<Reply>;
-  /** Status of a probe. */
+  /** Returns the HTTP status of a probe. */
   probe(path: string): Promise<number>;
-  /** What Prometheus reads, by name without the prefix. */
+  /** Returns metric values by name, without the `fenceline_` prefix. */
   metrics(): Promise<Record<string, number>>;
-  /** Resolves when the resource is in `state`; with the holding then. */
+  /** Waits until the resource is in `state` and returns the holding. */
   in(state: string, name?: string): Promise<Record<string, unknown>>;
-  /** The content of a file that the app sees; undefined where there is none. */
+  /** Reads a file that the agent exposes to the application, or undefined if it is missing. */
   file(name: string): Promise<string | undefined>;
 }
 
 const live = new Set<ChildProcess>();
 
-/** Ends what a failed test left running, frozen or not. */
+/** Kills any agents left running, including paused ones. */
 export const endAgents = (): void => {
   for (const child of live) child.kill("SIGKILL");
 };

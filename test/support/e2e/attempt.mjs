@@ -1,5 +1,5 @@
-// An attempt at a task in a pod: has BANK charge once for the task, then does the next step that nobody has done, under its
-// token, until STEPS are done. SIGINT has it say that they are. One that is refused tries to charge again.
+// A task attempt in a pod. Charges BANK once per task, then writes the next unfinished step under its token until STEPS
+// are done. Exits 0 on SIGINT. After a rejected write it tries another charge, which must also be rejected.
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "pg";

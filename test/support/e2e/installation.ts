@@ -1,4 +1,4 @@
-/** Fenceline as its users have it: the image on every node, the chart installed by Helm. */
+/** Installs Fenceline as users do, with the real image and the Helm chart. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -16,7 +16,7 @@ import { serverPrograms } from "../../harness/postgres-servers/installed.ts";
 const chart = path.join(import.meta.dirname, "../../../charts/fenceline");
 export const release = "fenceline";
 
-/** Helm on this cluster and no other, with nothing of it kept elsewhere. */
+/** Runs Helm against the test cluster, with all Helm state in the lab's directory. */
 export const helm = async (lab: NodesLab, args: readonly string[]): Promise<string> => {
   const home = path.join(lab.folder, "helm");
   return exec(
@@ -33,7 +33,7 @@ export const helm = async (lab: NodesLab, args: readonly string[]): Promise<stri
   );
 };
 
-/** The image of this checkout under a tag, on every node. */
+/** Builds the image from this checkout and loads it onto every node. */
 export const loadImage = async (lab: NodesLab, tag: string): Promise<void> => {
   const archive = await buildImage(tag);
   for (const node of lab.nodes) await node.load(archive);
@@ -48,7 +48,7 @@ export const loadPostgresImage = async (lab: NodesLab): Promise<void> => {
   await rm(folder, { recursive: true });
 };
 
-/** Installs, or upgrades to, these values, and waits until all of it serves. */
+/** Installs or upgrades the chart with these values and waits until it is ready. */
 export const upgrade = (lab: NodesLab, tag: string, values: object = {}): Promise<string> =>
   helm(lab, [
     "upgrade",
@@ -65,7 +65,7 @@ export const upgrade = (lab: NodesLab, tag: string, values: object = {}): Promis
     ]),
   ]);
 
-/** Installs it unless it is there: test files of one run share it. */
+/** Installs the chart if necessary. All test files in a run share the installation. */
 export const installed = async (lab: NodesLab): Promise<void> => {
   const there = await helm(lab, ["status", release]).catch((error: unknown) => {
     if (error instanceof ExecError) return undefined;
@@ -78,13 +78,13 @@ export const installed = async (lab: NodesLab): Promise<void> => {
 
 const rolledOut = ["rollout", "status", `deployment/${release}`, "-n", systemNamespace, "--timeout=120s"];
 
-/** Replaces every replica by a new one, and waits until the old ones are gone. */
+/** Restarts the controller Deployment and waits for the rollout. */
 export const roll = async (lab: NodesLab): Promise<void> => {
   await lab.kubectl(["rollout", "restart", `deployment/${release}`, "-n", systemNamespace]);
   await lab.kubectl(rolledOut);
 };
 
-/** How many replicas there are. Returns when they serve, or when the last one is gone. */
+/** Scales the controller and waits until the replicas are ready or, for 0, deleted. */
 export const scale = async (lab: NodesLab, replicas: number): Promise<void> => {
   await lab.kubectl(["scale", `deployment/${release}`, "-n", systemNamespace, `--replicas=${replicas}`]);
   await lab.kubectl(rolledOut);
@@ -96,7 +96,7 @@ interface ControllerSettings {
   certificate: { managed: { servingSeconds?: number } };
 }
 
-/** Changes the controllers' configuration as a new release would, and rolls them. Healing puts the old one back. */
+/** Changes the controller configuration and restarts the replicas. Healing restores the previous configuration. */
 export const configure = async (
   lab: NodesLab,
   change: (settings: ControllerSettings) => void,

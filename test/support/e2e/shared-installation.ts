@@ -4,7 +4,7 @@ import type { PostgresServer } from "../../harness/postgres-servers/server.ts";
 import { installed } from "./installation.ts";
 import { openShops, type Shop, startReachable } from "./shop.ts";
 
-/** What the tests of one file share: Fenceline installed, and a PostgreSQL of their own. */
+/** Ensures that Fenceline is installed and starts one PostgreSQL server for the test file. */
 export const sharedInstallation = (lab: NodesLab) => {
   let server: PostgresServer;
   beforeAll(async () => {

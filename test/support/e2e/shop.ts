@@ -1,6 +1,6 @@
 /**
- * A namespace with fenced resources whose boundary is a PostgreSQL beside the cluster, and Jobs that write to it.
- * Judged by the rows that the database keeps.
+ * A shop is a FencedResource with a guarded table in a PostgreSQL server outside the cluster, plus Jobs that write to
+ * it. Tests check the rows that the database accepted.
  */
 import path from "node:path";
 import type { Client } from "pg";
@@ -18,7 +18,7 @@ import type { Lab as PostgresLab } from "../../harness/postgres-servers/lab.ts";
 
 const patienceMs = 90_000;
 
-/** A server that pods can reach. */
+/** Starts a PostgreSQL server that pods can reach. */
 export const startReachable = (lab: PostgresLab): Promise<PostgresServer> =>
   startServer(lab, {
     settings: { listen_addresses: "*" },
@@ -31,7 +31,7 @@ interface Row {
   step: number;
 }
 
-/** Rows that one pod wrote under one token, with none of another in between. */
+/** Consecutive rows written by one Job under one token. */
 export interface Turn {
   job: string;
   token: string;
@@ -39,17 +39,17 @@ export interface Turn {
 }
 
 export interface JobOptions {
-  /** It is an attempt at this task: `steps` are the task's, and it does those that nobody has done. */
+  /** Makes the Job an attempt of this task. `steps` is then the task's total, and the Job runs the remaining ones. */
   task?: string;
-  /** How many rows it writes, 200 ms apart; then it ends. Default: it never ends. */
+  /** Number of rows to write, 200 ms apart, before exiting. Unlimited by default. */
   steps?: number;
   annotations?: Record<string, string>;
-  /** Of the pod. */
+  /** Overrides for the pod spec. */
   spec?: object;
-  /** Of the worker in it. */
+  /** Overrides for the worker container. */
   container?: object;
   job?: object;
-  /** More of the worker's environment. */
+  /** Additional environment variables for the worker. */
   env?: Record<string, string>;
   labels?: Record<string, string>;
 }
@@ -72,7 +72,7 @@ interface ContainerStatus {
 
 const injected = { "fenceline.dev/inject": "true" };
 
-/** A program with its driver inside, as workers bring their own: the image has no packages. */
+/** Bundles a script with its database driver, because the image has no node_modules. */
 const script = async (name: string): Promise<string[]> => {
   const bundle = await rolldown({
     input: path.join(import.meta.dirname, name),
@@ -89,9 +89,9 @@ export class Shop {
   readonly lab: NodesLab;
   readonly namespace: string;
   readonly db: FencedDatabase;
-  /** Of the FencedResource, and of its table. */
+  /** Name of both the FencedResource and its table. */
   readonly name: string;
-  /** As administrator of the database. */
+  /** Database administrator connection. */
   readonly #client: Client;
 
   constructor(lab: NodesLab, namespace: string, db: FencedDatabase, name: string, client: Client) {
@@ -114,12 +114,12 @@ export class Shop {
     return this.lab.kubectl([...args, "-n", this.namespace]);
   }
 
-  /** Of this namespace. `group`: `api/v1` or `apis/GROUP/VERSION`. */
+  /** Reads a path in this namespace. `group` is `api/v1` or `apis/GROUP/VERSION`. */
   #get(group: string, path: string): Promise<string> {
     return this.lab.get(`/${group}/namespaces/${this.namespace}/${path}`);
   }
 
-  /** Starts a Job whose pod writes rows under the token that it finds when it starts, and never looks again. */
+  /** Starts a Job that reads its token once at startup and writes rows under it. */
   async job(name: string, { job = {}, ...pod }: JobOptions = {}): Promise<void> {
     await this.lab.apply({
       apiVersion: "batch/v1",
@@ -129,9 +129,9 @@ export class Shop {
     });
   }
 
-  /** A FencedTask whose attempts do `steps` steps between them, each once. Their Jobs are asked about like any other. */
+  /** Starts a FencedTask whose attempts together run `steps` steps. The Job helpers also work on its Jobs. */
   async task(name: string, steps: number, pod: Omit<JobOptions, "job"> = {}): Promise<void> {
-    // A COMMIT that was cut off may arrive after the same step was done anew.
+    // A delayed COMMIT may arrive after the same step was retried.
     await this.#client.query(`create unique index on ${this.table} (step)`);
     const template = this.#template({ ...pod, task: name, steps });
     await this.lab.apply({
@@ -147,7 +147,7 @@ export class Shop {
     return (JSON.parse(text) as { status?: FencedTaskStatus }).status;
   }
 
-  /** The same as a StatefulSet, whose next pod has the name of the last. It is asked about like a Job. */
+  /** Runs the worker as a StatefulSet, whose replacement pods reuse the name. The Job helpers also work on it. */
   async statefulSet(name: string, { spec, ...pod }: Omit<JobOptions, "job"> = {}): Promise<void> {
     const labels = { "job-name": name };
     await this.lab.apply({
@@ -215,24 +215,24 @@ export class Shop {
     return (JSON.parse(text) as { items: PodStatus[] }).items;
   }
 
-  /** The one pod of a Job, as soon as it is on a node. */
+  /** Waits until the Job's pod is scheduled and returns it. */
   async pod(job: string): Promise<PodStatus> {
     return until(`the pod of ${job} to be on a node`, patienceMs, async () =>
       (await this.pods(job)).find(({ spec }) => spec.nodeName !== undefined),
     );
   }
 
-  /** What can be done to that pod. */
+  /** Returns a handle for injecting faults into the Job's pod. */
   async handle(job: string): Promise<PodHandle> {
     return this.lab.pod(this.namespace, (await this.pod(job)).metadata.name);
   }
 
-  /** `Running`, `Succeeded`, `Failed` …; undefined where there is no pod. */
+  /** Returns the phase of the Job's pod, or undefined if there is no pod. */
   async phase(job: string): Promise<string | undefined> {
     return (await this.pods(job))[0]?.status.phase;
   }
 
-  /** Of a container of the Job's pod. */
+  /** Returns the status of a container in the Job's pod. */
   async container(job: string, name: string): Promise<ContainerStatus | undefined> {
     const { initContainerStatuses = [], containerStatuses = [] } = (await this.pods(job))[0]?.status ?? {};
     return [...initContainerStatuses, ...containerStatuses].find((each) => each.name === name);
@@ -245,7 +245,7 @@ export class Shop {
     return rows as Row[];
   }
 
-  /** Whose rows they are, in their order: an owner of the past who writes after the next one makes a turn of its own. */
+  /** Groups consecutive rows by writer. An accepted stale write would appear as an extra turn. */
   async turns(): Promise<Turn[]> {
     const turns: Turn[] = [];
     for (const { pod, token } of await this.rows()) {
@@ -257,19 +257,19 @@ export class Shop {
     return turns;
   }
 
-  /** How many steps a Job did that depend on a row. */
+  /** Counts the follow-up steps that a Job ran after its guarded writes. */
   async followed(job: string): Promise<number> {
     const { rows } = await this.#client.query("select from followed where pod like $1", [`${job}-%`]);
     return rows.length;
   }
 
-  /** What a container of the Job's pod printed. */
+  /** Returns the log of a container in the Job's pod. */
   async log(job: string, container = "worker"): Promise<string> {
     const { metadata } = await this.pod(job);
     return this.#get("api/v1", `pods/${metadata.name}/log?container=${container}`);
   }
 
-  /** Every state that the worker's agent told, in order. */
+  /** Returns the states that the agent reported to the worker, in order. */
   async states(job: string): Promise<string[]> {
     return [...(await this.log(job)).matchAll(/^state (.*)$/gm)].map(([, state = ""]) => state);
   }
@@ -311,7 +311,7 @@ export class Shop {
   }
 }
 
-/** Fenced resources with a lease that a busy machine can keep, each with a table of its own, guarded in one database. */
+/** Creates resources with one guarded table each in a shared database. The default lease tolerates a busy machine. */
 export const openShops = async (
   lab: NodesLab,
   server: PostgresServer,
@@ -378,7 +378,7 @@ export const openShops = async (
       },
     })),
   );
-  // Proven: a probe has seen the guard refuse.
+  // Fenced means that the controller's probe has verified the guard.
   const fenced = ["--for=condition=Ready", "--for=jsonpath={.status.guarantee}=Fenced"];
   for (const condition of fenced)
     await lab.kubectl(["wait", "fr", "--all", "-n", namespace, condition, "--timeout=90s"]);

@@ -1,7 +1,4 @@
-/**
- * What makes a holder slow without killing it: agent and app alike, until it is healed. None of them costs processor time
- * while it lasts.
- */
+/** Faults that stall a holder's agent and application until healed, without killing them or consuming CPU. */
 import { open } from "node:fs/promises";
 import { exec } from "../../harness/local-cluster/exec.ts";
 import { type Fault, Faults } from "../../harness/local-cluster/faults.ts";
@@ -9,10 +6,10 @@ import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
 import type { PodHandle } from "../../harness/local-cluster/pod.ts";
 
 const agent = "fenceline-agent";
-/** A folder that both containers see, and that the agent may write to. */
+/** A directory mounted in both containers and writable by the agent. */
 const shared = "/var/run/fenceline";
 
-/** Where the coordinator is: its Service, and the pods behind it. */
+/** Returns the IPs of the coordinator's Service and pods. */
 const coordinator = async (lab: NodesLab): Promise<string[]> => {
   const ask = (what: string, path: string) =>
     lab.kubectl(["get", ...what.split(" "), "-n", "fenceline-system", `-o=jsonpath={${path}}`]);
@@ -21,13 +18,13 @@ const coordinator = async (lab: NodesLab): Promise<string[]> => {
   return [service, ...pods.split(" ")];
 };
 
-/** Cut from the coordinator alone: packets vanish, and nobody is told. */
+/** Silently drops packets between the pod and the coordinator only. */
 export const cutFromCoordinator = async (lab: NodesLab, pod: PodHandle): Promise<Fault> =>
   pod.cut({ to: await coordinator(lab) });
 
 const both = [agent, "worker"];
 
-/** Has the main threads of these containers do something until `file` is opened. */
+/** Blocks the containers' main threads with `statements`. Healing opens `file`, which unblocks them. */
 const occupy = async (
   pod: PodHandle,
   containers: readonly string[],
@@ -36,12 +33,12 @@ const occupy = async (
 ): Promise<Fault> => {
   for (const container of containers) await pod.command(container, statements);
   return new Faults().add(`pod ${pod.name} occupied`, async () => {
-    const handle = await open(file, flags).catch(() => undefined); // gone with the agent's container
+    const handle = await open(file, flags).catch(() => undefined); // the agent may have exited
     await handle?.close();
   });
 };
 
-/** Keeps event loops from turning. */
+/** Blocks the containers' event loops. */
 export const crowd = async (pod: PodHandle, containers: readonly string[]): Promise<Fault> => {
   const over = await pod.file(agent, `${shared}/over`);
   const turn = "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)";
@@ -49,7 +46,7 @@ export const crowd = async (pod: PodHandle, containers: readonly string[]): Prom
   return occupy(pod, containers, loop, [over, "w"]);
 };
 
-/** A read of a pipe that nobody writes to, as one of a disk that does not answer. */
+/** Simulates a hung disk by reading from a pipe that has no writer. */
 const stall = async (pod: PodHandle, containers: readonly string[]): Promise<Fault> => {
   const pipe = await pod.file(agent, `${shared}/pipe`);
   await exec("mkfifo", ["--mode=644", pipe]);
@@ -62,5 +59,5 @@ export const causes: Record<string, (lab: NodesLab, pod: PodHandle) => Promise<F
   "CPU starvation": (_, pod) => pod.starve(...both),
   "network partition": cutFromCoordinator,
   "I/O wait": (_, pod) => stall(pod, both),
-  "crowded event loop": (_, pod) => crowd(pod, both),
+  "blocked event loop": (_, pod) => crowd(pod, both),
 };

@@ -1,5 +1,5 @@
-// A worker in a pod: reads its token once and writes under it until it has written STEPS rows, whatever happens. SIGINT
-// tells it that these were enough.
+// A worker in a pod. Reads its token once and keeps using it until it has written STEPS rows. SIGINT makes it finish
+// early and exit 0.
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "pg";
@@ -16,18 +16,18 @@ const pool = new Pool({
 });
 pool.on("error", () => {});
 
-/** A pod that nobody injected has no token. */
+/** A pod without an injected agent has no token. */
 const token = FENCELINE_AGENT_URL && readFileSync(`/var/run/fenceline/${name}/token`, "utf8");
 
 let state = "";
 let stopped = false;
 process.on("SIGTERM", () => {
-  // One that is late goes on until it was refused, and heard why.
+  // With ON_TERM=late, continue until a write is rejected and the agent reports the loss.
   if (ON_TERM !== "late") process.exit(143);
   stopped = true;
 });
 
-/** Prints every change of state that the agent tells; one that listens again is told the state anew. */
+/** Logs each state change from the agent, skipping the state that is repeated after a reconnect. */
 const listen = async () => {
   for (;;) {
     try {
@@ -39,7 +39,7 @@ const listen = async () => {
           state = told;
         }
     } catch {
-      // the agent is on its way back
+      // The agent is restarting.
     }
     await sleep(200);
   }
@@ -66,7 +66,7 @@ for (let step = 1, done = 0; done < steps; step += 1) {
   console.log(`write ${token} ${step} ${code}`);
   if (code === "ok") {
     done += 1;
-    // What follows from a step is outside the guarded table, and is only done after it.
+    // The follow-up step writes to an unguarded table, and runs only after the guarded write succeeds.
     await pool.query("insert into followed (pod, step) values ($1, $2)", [POD, step]).catch(() => {});
   } else if (code === "stale_fencing_token" && (ON_REFUSAL === "stop" || (stopped && state === "lost")))
     process.exit(5);

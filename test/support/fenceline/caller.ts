@@ -2,14 +2,14 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { Agent, request } from "undici";
 
-/** An answer of the coordinator, read as far as it can be. */
+/** A coordinator response. A non-JSON body is returned as `{ text }`. */
 export interface Answer {
   status: number;
   headers: Record<string, string | string[] | undefined>;
   body: Record<string, unknown>;
 }
 
-/** Somebody with a bearer token, talking to one coordinator over TLS. */
+/** A TLS client for one coordinator, authenticated with a bearer token. */
 export interface Caller {
   post(
     path: string,
@@ -33,13 +33,13 @@ export const pathOf = (resource: string): string => {
   return `/v1/namespaces/${namespace}/resources/${name}`;
 };
 
-/** What an acquire gave, for renew and release. */
+/** Extracts the attempt and token from an acquire response. */
 export const heldBy = ({ body }: Answer): Held => ({
   attempt: String(body["attempt"]),
   token: String(body["token"]),
 });
 
-/** `bearer`: the token itself. */
+/** `bearer` is the bearer token itself, not a file path. */
 export const makeCaller = ({
   server,
   caFile,

@@ -1,6 +1,6 @@
 /**
- * One address before several controllers, as a Service is: a connection goes to one that is ready, and to another where
- * nobody listens any more. Connections that are open stay where they are.
+ * A TCP load balancer that acts as a Service for several controllers. New connections go to a ready controller, or to
+ * the next one if connecting fails. Established connections are not moved.
  */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -8,13 +8,13 @@ import { request } from "undici";
 import type { Controller } from "./install.ts";
 
 export interface Front extends AsyncDisposable {
-  /** `https://127.0.0.1:PORT`: the certificate is that of whoever answers. */
+  /** `https://127.0.0.1:PORT`. TLS is passed through to the controller. */
   readonly server: string;
   add(controller: Controller): void;
   remove(controller: Controller): void;
 }
 
-/** As the readiness probe of a pod: how often, and no answer counts as not ready. */
+/** Readiness probe interval. A controller that does not respond is not ready. */
 const probeEveryMs = 200;
 
 const isReady = async ({ ops }: Controller): Promise<boolean> => {

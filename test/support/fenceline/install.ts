@@ -1,6 +1,6 @@
 /**
- * Fenceline itself, on a cluster of the tests: manifests, a controller as its own process and service account, and
- * credentials for workers. What stands here is what an administrator would do by hand.
+ * Installs Fenceline on a test cluster: manifests, a local controller process that uses the real service account, and
+ * worker credentials.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -17,7 +17,7 @@ import { type Certificate, makeCertificate } from "../../harness/fault-proxy/cer
 const root = path.join(import.meta.dirname, "../../..");
 const fenceline = path.join(root, "bin/fenceline.js");
 
-/** Applies definitions, policies and roles, and returns once all of them are in force. */
+/** Applies the CRDs, policies and roles, and waits until they take effect. */
 export const install = async (cluster: Cluster): Promise<void> => {
   await cluster.kubectl(["apply", "--server-side", "--force-conflicts", "-f", path.join(root, "crds")]);
   await cluster.kubectl([
@@ -32,7 +32,7 @@ export const install = async (cluster: Cluster): Promise<void> => {
   await until("the policies to be in force", 30_000, () => refused(cluster));
 };
 
-/** Admission learns of a policy a moment after it was applied: what it must refuse tells when. */
+/** Checks whether a forbidden Lease is denied yet, because admission policies take effect asynchronously. */
 const refused = async (cluster: Cluster): Promise<boolean> => {
   const foreign = {
     apiVersion: "coordination.k8s.io/v1",
@@ -52,7 +52,7 @@ const refused = async (cluster: Cluster): Promise<boolean> => {
   }
 };
 
-/** A kubeconfig FILE for a service account; `server` and `ca` lead elsewhere, for example through a fault proxy. */
+/** Writes a kubeconfig for a service account and returns its path. `through` can point it at a fault proxy. */
 const accountKubeconfig = async (
   cluster: Cluster,
   account: { namespace: string; sa: string },
@@ -79,15 +79,15 @@ const accountKubeconfig = async (
 };
 
 export interface ControllerOptions {
-  /** Name of the replica and of its folder. */
+  /** Replica name, also used for its directory. */
   replica?: string;
-  /** Where its API server is: default the cluster's own. */
+  /** Overrides the API server address and CA. */
   through?: { server?: string; caFile?: string };
   /** Keeps its certificate in this Secret of the system namespace instead of files. */
   secret?: string;
-  /** Default: one of its own. */
+  /** Defaults to a newly generated certificate. */
   certificate?: Certificate;
-  /** More of its configuration, or instead of what stands here. */
+  /** Configuration that extends or overrides the test defaults. */
   config?: object;
 }
 
@@ -99,9 +99,9 @@ export interface Controller {
   ops: string;
   caFile: string;
   child: ChildProcess;
-  /** Its log so far, a line each. */
+  /** Log lines so far. */
   log: readonly string[];
-  /** Ends it in order, within its bounds; resolves with the exit code. */
+  /** Shuts down gracefully and resolves with the exit code. */
   stop(): Promise<number | null>;
   kill(): Promise<void>;
 }
@@ -158,7 +158,7 @@ export const startController = async (
   createInterface({ input: child.stderr }).on("line", (line) => log.push(line));
   const exited = once(child, "exit");
   const serving = await until("the controller to serve", 30_000, () => {
-    if (child.exitCode !== null) throw new Error(`the controller ended:\n${log.join("\n")}`);
+    if (child.exitCode !== null) throw new Error(`the controller exited during startup:\n${log.join("\n")}`);
     return log.find((line) => line.includes('"msg":"serving"'));
   });
   const { port, opsPort } = JSON.parse(serving) as { port: number; opsPort: number };
@@ -181,16 +181,13 @@ export const startController = async (
   };
 };
 
-/**
- * Kills controllers as a crash would, and takes their leadership away with them: the next ones need not wait until its
- * lease has run out.
- */
+/** Kills controllers and deletes the leader election Lease, so that replacements need not wait for it to expire. */
 export const killAll = async (cluster: Cluster, controllers: readonly Controller[]): Promise<void> => {
   await Promise.all(controllers.map((controller) => controller.kill()));
   await cluster.kubectl(["delete", "lease", leaderLease, "-n", systemNamespace, "--ignore-not-found"]);
 };
 
-/** A service account that may acquire in its namespace: a FILE with its bearer token for the coordinator. */
+/** Creates a service account that may acquire in its namespace, and returns the path of its bearer token file. */
 export const workerToken = async (cluster: Cluster, namespace: string, sa: string): Promise<string> => {
   const token = await cluster.token({ namespace, sa, audience, expirationSeconds: 3600 });
   const rbac = "rbac.authorization.k8s.io";

@@ -1,4 +1,4 @@
-/** The webhook in this process, and a cluster that asks it about the pods of some namespaces. */
+/** Runs the webhook in this process and registers it for selected namespaces. */
 import { randomBytes } from "node:crypto";
 import { injectPath } from "../../../src/api/injection.ts";
 import { systemNamespace, systemService } from "../../../src/api/names.ts";
@@ -17,7 +17,7 @@ export interface Webhook extends AsyncDisposable {
   url: string;
   caBundle: string;
   refused: Refusal[];
-  /** The lengths that the API server gave its reviews; NaN for one without. */
+  /** Content-Length of each admission review, or NaN if the header was missing. */
   lengths: number[];
 }
 
@@ -58,7 +58,7 @@ interface Configuration {
   }[];
 }
 
-/** The configuration under another name, for these namespaces alone, and asked at a URL instead of a Service. */
+/** Copies a webhook configuration with a new name, limited to these namespaces and using a URL instead of a Service. */
 export const scoped = (
   made: object,
   name: string,
@@ -84,7 +84,7 @@ export const scoped = (
   };
 };
 
-/** Has the pods of these namespaces alone sent to `webhook` (others share the cluster). Returns what it is called. */
+/** Registers `webhook` for only these namespaces, because tests share the cluster. Returns the configuration's name. */
 export const registerWebhook = async (
   cluster: Cluster,
   namespaces: readonly string[],

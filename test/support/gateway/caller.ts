@@ -1,11 +1,11 @@
-/** A worker that asks a gateway, over TLS. */
+/** A TLS client that calls the gateway as a worker. */
 import { Agent, request } from "undici";
 
 export interface GatewayAnswer {
   status: number;
   headers: Record<string, string | string[] | undefined>;
   body: string;
-  /** Of a problem. */
+  /** Error code of a problem+json response. */
   code: string | undefined;
 }
 
@@ -18,7 +18,7 @@ export interface GatewayCaller {
   close(): Promise<void>;
 }
 
-/** `headers` go with each request; those of one request replace them, and an empty one leaves it out. */
+/** `headers` are sent with every request. Per-request headers override them, and an empty value omits the header. */
 export const gatewayCaller = (server: string, ca: string, headers: Record<string, string>): GatewayCaller => {
   const dispatcher = new Agent({ connect: { ca } });
   return {

@@ -30,12 +30,12 @@ export const startDevGateway = async (home: string, upstream: string, ...flags: 
     /** Includes one line for each event. */
     output: () => run.stdout(),
     acquire: () => acquire(client, "shop/orders", { waitMs: 20_000 }),
-    /** Under a token, for the order `id`. */
+    /** Sends a charge for order `id` under `token`. */
     pay: (id: string, token: bigint) =>
       caller.ask("POST", "/v1/namespaces/shop/resources/orders/proxy/charges", {
         headers: { "idempotency-key": id, "fencing-token": token.toString() },
       }),
-    /** As Ctrl-C does. */
+    /** Sends SIGINT, like Ctrl-C. */
     interrupt: () => void run.child.kill("SIGINT"),
     async stop() {
       client.close();

@@ -1,4 +1,4 @@
-/** A real nginx on a free port of 127.0.0.1, in one process that ends with this one. */
+/** A single-process nginx on a free port of 127.0.0.1, which exits with the test process. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ const answers = async (port: number): Promise<boolean> => {
   return open;
 };
 
-/** All its files are in `folder`; `http` gives what stands in its block of that name. */
+/** Starts nginx with all its files in one directory. `http` returns the contents of the `http` block. */
 export const startNginx = async (folder: string, http: (port: number) => string): Promise<Nginx> => {
   const [port = 0] = await freePorts(1);
   mkdirSync(folder, { recursive: true });
@@ -39,12 +39,12 @@ ${http(port)} }`,
   const args = ["--pdeathsig", "KILL", "nginx", "-p", folder, "-e", "stderr", "-c", configuration];
   const child = spawn("setpriv", args, {
     stdio: ["ignore", "ignore", "inherit"],
-    // Debian keeps it where only root looks.
+    // Debian installs nginx in /usr/sbin, which is only on root's PATH.
     env: { ...process.env, PATH: `${process.env["PATH"]}:/usr/sbin` },
   });
   const ended = once(child, "exit");
   while (child.exitCode === null && !(await answers(port)));
-  if (child.exitCode !== null) throw new Error(`nginx ended with ${child.exitCode}`);
+  if (child.exitCode !== null) throw new Error(`nginx exited during startup with code ${child.exitCode}`);
   return {
     port,
     pid: child.pid ?? 0,

@@ -1,4 +1,4 @@
-/** The gateway over a ledger in memory, for all that needs neither a database nor a cluster. */
+/** Runs the gateway with an in-memory ledger, for tests that need no database or cluster. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -22,17 +22,17 @@ import { gatewayCaller } from "./caller.ts";
 
 export interface GatewayOptions extends Partial<UpstreamOptions> {
   upstream: string;
-  /** Of `spec.boundary.gateway`. */
+  /** Overrides for `spec.boundary.gateway`. */
   spec?: object;
   allowed?: string[];
   profiles?: Record<string, object>;
   clock?: Clock;
   log?: Logger;
-  /** Left out: one in memory. */
+  /** Defaults to an in-memory ledger. */
   ledger?: Ledger;
 }
 
-/** Of shop/orders, whose mark stands at 42. */
+/** Proxy path of shop/orders, whose high-water mark starts at 42. */
 export const proxyPath = "/v1/namespaces/shop/resources/orders/proxy";
 
 export const startGateway = async (options: GatewayOptions) => {

@@ -1,4 +1,4 @@
-/** A payment API on 127.0.0.1 that counts. */
+/** A fake payment API on 127.0.0.1 that records its requests. */
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -12,13 +12,13 @@ export interface Arrived {
 
 type Answerer = (request: IncomingMessage, response: ServerResponse, arrived: Arrived) => void;
 
-/** Charges, each time that it is asked. */
+/** Reports a successful charge for every request, without deduplication. */
 const charges: Answerer = (_request, response, { method }) => {
   response.writeHead(method === "GET" ? 200 : 201, { "content-type": "application/json" });
   response.end(JSON.stringify({ id: "ch_1", paid: true }));
 };
 
-/** `answer` decides what the next requests get; each is listed in `arrived` once it is here as a whole. */
+/** Replace `answer` to change the responses. Each request is added to `arrived` once its body is complete. */
 export const startUpstream = async () => {
   const arrived: Arrived[] = [];
   const upstream = { arrived, answer: charges, url: "", [Symbol.asyncDispose]: async () => {} };

@@ -15,12 +15,12 @@ interface Event {
 
 interface OpenWatch {
   queue: LineQueue;
-  /** Lines are no longer delivered, nor is the end. */
+  /** If true, neither events nor the end of the stream are delivered. */
   deaf: boolean;
   from: number;
 }
 
-/** What a test does to one request instead of serving it. Undefined: serve it. */
+/** Overrides the response to a request. Return undefined to serve it normally. */
 type Intercept = (
   request: HttpRequest,
   query: URLSearchParams,
@@ -37,7 +37,7 @@ export const failure = (code: number, reason: string, message = reason): HttpAns
 
 export const reset = () => new TransportError(true, "unreachable", "connection reset");
 
-/** Never answers; ends with the caller's signal only, as a black hole does. */
+/** Never responds. Rejects only when the caller aborts. */
 export const hang = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => {
     const stop = () => reject(new TransportError(true, "unreachable", "aborted"));
@@ -46,8 +46,8 @@ export const hang = (signal: AbortSignal): Promise<never> =>
   });
 
 /**
- * List and watch of one namespace of one kind, as the API server does them, in memory: revisions, pages, bookmarks 2 s
- * before the end of a watch, 410 for what is compacted, and silence for a watch from the future.
+ * An in-memory list and watch API for one kind in one namespace. Like the API server, it has revisions, pagination, a
+ * bookmark 2 s before a watch ends, 410 for compacted revisions, and no events for a watch from a future revision.
  */
 export const makeListWatchServer = (clock: Clock) => {
   const objects = new Map<string, Stored>();
@@ -133,7 +133,7 @@ export const makeListWatchServer = (clock: Clock) => {
     verbs: () => requests.map((request) => request.verb),
     watching: () => watches.size,
     revision: () => revision,
-    /** Each request is shown to it first. */
+    /** Sets the interceptor that runs before each request. */
     intercept(next: Intercept) {
       intercept = next;
     },
@@ -159,7 +159,7 @@ export const makeListWatchServer = (clock: Clock) => {
       objects.delete(name);
       emit("DELETED", { ...previous, metadata: { ...previous.metadata, resourceVersion: String(revision) } });
     },
-    /** A line that no honest server sends, to every open watch. */
+    /** Sends a raw, possibly malformed line to every open watch. */
     say(line: string) {
       for (const watch of watches) watch.queue.push(Buffer.from(`${line}\n`));
     },
@@ -175,7 +175,7 @@ export const makeListWatchServer = (clock: Clock) => {
     withoutBookmarks() {
       bookmarks = false;
     },
-    /** Nothing older than now can be watched from. */
+    /** Makes watches from earlier revisions fail with 410. */
     compact() {
       compacted = revision;
       history = [];
