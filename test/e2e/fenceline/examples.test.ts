@@ -1,4 +1,4 @@
-/** The files of deploy/examples, applied as they are: what a reader does first has to work. */
+/** Applies the files in deploy/examples unmodified. */
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -8,7 +8,7 @@ import { runPodDemo } from "../../../deploy/demo/pods.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { installed } from "../../support/e2e/installation.ts";
 
-/** What they have in common with the others is shown in every run. */
+/** Examples that mostly overlap with the others run only in the long run. */
 const long = process.env["FENCELINE_LONG"] !== undefined;
 
 const deploy = path.join(import.meta.dirname, "../../../deploy");
@@ -33,7 +33,7 @@ if (long)
     await apply("job.yaml");
     const { spec } = parse(readFileSync(path.join(deploy, "examples/argo-workflow.yaml"), "utf8"));
     const [{ metadata, container }] = spec.templates;
-    // As Argo makes it: the step is `main`, beside a container of its own.
+    // Mimic Argo's pod: the step runs as `main`, next to Argo's `wait` container.
     const own = { name: "wait", image: "busybox:1", command: ["sleep", "1"] };
     await lab.apply({
       apiVersion: "v1",
@@ -45,7 +45,7 @@ if (long)
     expect(await logs("pod/step", "main")).toMatch(/^my token is \d+\n$/);
   });
 
-test("cronjob.yaml: one runs, and one that would overlap is skipped, or fails; both say who is in the way", async () => {
+test("cronjob.yaml: an overlapping run is skipped or fails, and names the holder", async () => {
   await apply("cronjob.yaml");
   await kubectl("create", "job", "first", "--from=cronjob/report");
   await kubectl("wait", "job/first", "--for=condition=Complete", "--timeout=90s");
@@ -69,7 +69,7 @@ test("cronjob.yaml: one runs, and one that would overlap is skipped, or fails; b
   await expect.poll(() => logs("job/fails", "fenceline-gate"), slowly).toMatch(/long-/);
 });
 
-test("task-cronjob.yaml: a Job goes on where the one before it failed, and then the task is done", async () => {
+test("task-cronjob.yaml: the next Job resumes from the failed Job's checkpoint and completes the task", async () => {
   await apply("task-cronjob.yaml");
   const broken = JSON.parse(
     await kubectl("create", "job", "broken", "--from=cronjob/import", "--dry-run=client", "-o", "json"),
@@ -90,7 +90,7 @@ test("task-cronjob.yaml: a Job goes on where the one before it failed, and then 
 });
 
 if (long)
-  test("deployment.yaml: one replica works, the other stands by; when its pod goes, another goes on under a higher token", async () => {
+  test("deployment.yaml: a standby takes over with a higher token when the active pod is deleted", async () => {
     await apply("deployment.yaml");
     await kubectl("rollout", "status", "deployment/mailer", "--timeout=90s");
     const holder = () => kubectl("get", "fr/mailer", "-o=jsonpath={.status.holder.pod}");

@@ -1,4 +1,4 @@
-/** The gateway as the chart installs it, between a worker's pod and a bank in the cluster that counts its charges. */
+/** Tests the chart's gateway between a worker pod and an in-cluster bank that counts charges. */
 import { expect, inject, test } from "vitest";
 import { chart } from "../../../deploy/render.ts";
 import { systemNamespace } from "../../../src/api/names.ts";
@@ -111,7 +111,7 @@ const payWithExec = async (namespace: string) => {
   return { code: await run.ended, stdout: run.stdout(), stderr: run.stderr() };
 };
 
-test("a payment that a pod sends twice is made once, and one under an old token never", {
+test("charges once for a duplicate payment and rejects a payment with a stale token", {
   timeout: 360_000,
 }, async () => {
   await installed(lab);
@@ -155,7 +155,7 @@ test("a payment that a pod sends twice is made once, and one under an old token 
       spec: { tokens: { floor: "10" }, boundary: { type: "Gateway", gateway: { upstream } } },
     },
   );
-  // As the guide says it.
+  // Enable the gateway as the guide describes.
   const settings = ["database.existingSecret=ledger,gateway.enabled=true,gateway.key=worker"];
   settings.push(`gateway.allowedUpstreams={${upstream}}`);
   const how = ["--reset-then-reuse-values", "--wait", "--timeout", "120s"];
@@ -227,7 +227,7 @@ test("a payment that a pod sends twice is made once, and one under an old token 
     expect(await guide.run("fenceline effects list")).toContain(
       `no unresolved effects for ${namespace}/payments`,
     );
-    // Its guard was seen to refuse.
+    // Idempotent means that the controller's probe has verified the guard.
     const proven = "--for=jsonpath={.status.guarantee}=Idempotent";
     await lab.kubectl(["wait", "fr/payments", "-n", namespace, proven, "--timeout=60s"]);
   } finally {
