@@ -109,7 +109,7 @@ export const customResourcesPage = (definitions: readonly Definition[]): string 
     "Group `fenceline.dev`, version `v1alpha1`. Tokens, high-water marks, ceilings and floors are decimal strings, so that no reader rounds them. Durations are whole seconds.",
     ...definitions.map(kindSection),
     "## Conditions",
-    "[What each reason means, and what to do](../operations/monitoring.md#conditions).",
+    "[What each reason means, and what to do](conditions.md).",
     table(
       ["Condition", "Reasons (the first applies when True)"],
       Object.entries(conditionReasons).map(([type, reasons]) => [

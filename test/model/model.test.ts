@@ -35,7 +35,7 @@ describe("without a rule", () => {
 });
 
 it("the protocol's text names exactly the rules of the model", async () => {
-  const protocol = await readFile(join(dirname(modelFile), "../protocol.md"), "utf8");
+  const protocol = await readFile(join(dirname(modelFile), "../../concepts/protocol.md"), "utf8");
   const named = [...protocol.matchAll(/\[R (\w+)\]/g)].map(([, rule]) => rule);
   expect(new Set(named)).toEqual(new Set(says.keys()));
 });
