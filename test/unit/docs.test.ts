@@ -41,23 +41,21 @@ test("no guide watches several kinds at once, which kubectl rejects", () => {
   expect(watched.filter((command) => /\bget \S+,/.test(command))).toEqual([]);
 });
 
-/** The first cells of the tables below a heading of docs/operations/monitoring.md, up to the next heading. */
-const rowsBelow = (heading: string): string[] => {
-  const [, below = ""] = readFileSync(path.join(docs, "operations/monitoring.md"), "utf8").split(
-    `\n${heading}\n`,
-  );
+/** The first cells of the tables below a heading of a page, up to the next heading. */
+const rowsBelow = (page: string, heading: string): string[] => {
+  const [, below = ""] = readFileSync(path.join(docs, page), "utf8").split(`\n${heading}\n`);
   const [section = ""] = below.split(/\n#+ /);
   return [...section.matchAll(/^\| `(\w+)[^|]* \| [^|]+ \| [^|]+ \|$/gm)].map(([, name = ""]) => name);
 };
 
 test.each(Object.entries(conditionReasons))(
-  "docs/operations/monitoring.md explains each reason of %s",
+  "docs/reference/conditions.md explains each reason of %s",
   (type, reasons) => {
-    expect(rowsBelow(`### \`${type}\``)).toEqual(reasons);
+    expect(rowsBelow("reference/conditions.md", `### \`${type}\``)).toEqual(reasons);
   },
 );
 
-test("docs/operations/monitoring.md lists exactly the exported metrics", () => {
+test("docs/reference/metrics.md lists exactly the exported metrics", () => {
   const registries = [makeMetrics({ perResource: true }).registry, makeGatewayMetrics().registry];
   const ofAgents = [
     ...metricsText({ holds: [], workAfterLossMs: () => 0 } as never).matchAll(/^# TYPE (\w+)/gm),
@@ -66,7 +64,10 @@ test("docs/operations/monitoring.md lists exactly the exported metrics", () => {
     ...new Set(registries.flatMap((registry) => registry.getMetricsAsArray().map(({ name }) => name))),
     ...ofAgents.map(([, name = ""]) => name),
   ];
-  expect(rowsBelow("## Metrics").toSorted()).toEqual(names.toSorted());
+  const documented = ["## Controller", "## Gateway", "## Agent"].flatMap((heading) =>
+    rowsBelow("reference/metrics.md", heading),
+  );
+  expect(documented.toSorted()).toEqual(names.toSorted());
 });
 
 test("alerts and the dashboard use only metrics that exist with per-resource metrics disabled", () => {
@@ -171,4 +172,13 @@ test("docs/development/architecture.md references only existing files", () => {
       (file) => globSync(file.includes("/") ? file : `src/**/${file}`, { cwd: root }).length === 0,
     ),
   ).toEqual([]);
+});
+
+test("every decision record is indexed and has the standard sections", () => {
+  const directory = path.join(docs, "development/decisions");
+  const read = (file: string) => readFileSync(path.join(directory, file), "utf8");
+  const records = globSync("[0-9]*.md", { cwd: directory }).toSorted();
+  expect(read("README.md").match(/\d{3}-[\w-]+\.md/g)).toEqual(records);
+  const sections = /^## Status$[^]+^## Context$[^]+^## Decision$[^]+^## Consequences$/m;
+  expect(records.filter((file) => !sections.test(read(file)))).toEqual([]);
 });

@@ -37,7 +37,7 @@ describe("docs/development/verification.md", () => {
   });
 
   it("states its limitations, avoids absolute claims and links to existing pages", () => {
-    expect(text).toMatch(/\n## What none of it shows\n(\n- \*\*.+){5}/);
+    expect(text).toMatch(/\n## Limits\n(\n- \*\*.+){5}/);
     expect(text).not.toMatch(/guaranteed|bug-free|never fails/i);
     const pages = [...text.matchAll(/\]\(([^)#]+)[^)]*\)/g)].map(([, page = ""]) =>
       join("docs/development", page),
