@@ -1,39 +1,59 @@
-/** test/failure-matrix.md names tests that are there, and no other file speaks in its IDs. */
+/** Checks the rows and citations of test/failure-matrix.md. Its links are checked in docs.test.ts. */
 import { existsSync, globSync, readFileSync } from "node:fs";
 import path from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
 const root = path.join(import.meta.dirname, "../..");
 const read = (file: string) => readFileSync(path.join(root, file), "utf8");
-const table = "test/failure-matrix.md";
-const id = /\b(?:FM|S1|S2)-\d+\b/;
+const matrix = "test/failure-matrix.md";
+const idPattern = /\b(?:FM|S1|S2)-\d+\b/;
+const citationPattern = /^`([^`]+)`( \(long run\))?: (.+)$/;
 
-const rows = read(table)
+const rows = read(matrix)
   .split("\n")
-  .filter((line) => id.test(line))
-  .map((line) => /^\| (\S+) \| [^|]+ \| (?:not yet|`([^`]+)`: (.+)) \|$/.exec(line) ?? [line]);
-
-/** A title is a string that something follows: the test's body, its options, or the data of its case. */
-const hasTest = (file: string, title: string): boolean => {
-  if (!existsSync(path.join(root, file))) return false;
-  const text = read(file);
-  return ['"', "`"].some((quote) => text.includes(`${quote}${title}${quote},`));
-};
-
-test("each row has an ID of its own, a sentence, and a test or `not yet`", () => {
-  const ids = rows.map(([, name]) => name);
-  expect(ids.length).toBeGreaterThan(100);
-  expect(rows.filter(([, name]) => name === undefined)).toEqual([]);
-  expect(new Set(ids).size).toBe(ids.length);
+  .filter((line) => idPattern.test(line))
+  .map((line) => /^\| (\S+) \| [^|]+ \| ([^|]+) \|$/.exec(line) ?? []);
+const evidence = [...new Set(rows.flatMap(([, , cell = ""]) => cell.split("<br>")))];
+const citations = evidence.flatMap((entry) => {
+  const [, file, mark, title] = citationPattern.exec(entry) ?? [];
+  return file === undefined ? [] : [{ file, title, isLong: mark !== undefined }];
 });
 
-test("each test that it names is there", () => {
-  const gone = rows.filter(([, , file, title]) => file !== undefined && !hasTest(file, title ?? ""));
-  expect(gone.map(([line]) => line)).toEqual([]);
+test("has one row for every scenario and requirement", () => {
+  const expected = Object.entries({ FM: 41, S1: 73, S2: 64 }).flatMap(([prefix, length]) =>
+    Array.from({ length }, (_, index) => `${prefix}-${String(index + 1).padStart(2, "0")}`),
+  );
+  expect(rows.map(([, id]) => id)).toEqual(expected);
 });
 
-test("scenario IDs stand nowhere else", () => {
-  const files = globSync(["{src,test,docs}/**/*.{ts,mjs,md,sql,go,sh,txt,yaml,pml}", "*.md"], { cwd: root });
+test("gives a test, a link, other rows or a stated gap as evidence", () => {
+  const forms = [citationPattern, /^\[.+\]\(.+\)$/, /^See FM-/, /^\*\*(?:Partial|Not implemented):\*\* ./];
+  expect(evidence.filter((entry) => !forms.some((form) => form.test(entry)))).toEqual([]);
+});
+
+test("cites only tests that exist", () => {
+  const missing = citations.filter(
+    ({ file, title }) => !existsSync(path.join(root, file)) || !read(file).includes(`"${title}",`),
+  );
+  expect(missing).toEqual([]);
+});
+
+test("marks exactly the files that the default run excludes", async () => {
+  vi.stubEnv("FENCELINE_LONG", undefined);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { default: config } = await import("../../vitest.config.ts");
+  const patterns = (config.test?.projects ?? []).flatMap((project) =>
+    typeof project === "object" && "test" in project ? (project.test?.exclude ?? []) : [],
+  );
+  const excluded = new Set(globSync(patterns, { cwd: root }));
+  expect(citations.filter(({ file, isLong }) => isLong !== excluded.has(file))).toEqual([]);
+});
+
+test("is the only file that uses its IDs", () => {
+  const files = globSync(["{src,test,docs}/**/*.{ts,mjs,md,sql,go,sh,txt,yaml,pml}", "*.md"], {
+    cwd: root,
+    exclude: ["**/node_modules"],
+  });
   expect(files.length).toBeGreaterThan(500);
-  expect(files.filter((file) => file !== table && id.test(read(file)))).toEqual([]);
+  expect(files.filter((file) => file !== matrix && idPattern.test(read(file)))).toEqual([]);
 });
