@@ -1,4 +1,4 @@
-/** `npm run bench [-- NAME…]`: every bench, or the named ones, one after the other. Each prints ratios to a peer. */
+/** `npm run bench [-- NAME…]` runs all or the named benchmarks sequentially. Each prints ratios to a baseline. */
 import { spawnSync } from "node:child_process";
 import { globSync } from "node:fs";
 import path from "node:path";

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-/** Seconds of processor time that a process has used. */
+/** CPU seconds used by a process. */
 export const cpuSeconds = (pid: number): number => {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
   return (Number(fields[11]) + Number(fields[12])) / 100;
@@ -12,7 +12,7 @@ export const quantile = (samples: readonly number[], part: number): number => {
   return sorted[Math.min(sorted.length - 1, Math.floor(part * sorted.length))] ?? Number.NaN;
 };
 
-/** Prints rows under their heads, in columns. */
+/** Prints an aligned table with a header row. */
 export const table = (heads: readonly string[], rows: readonly (readonly string[])[]): void => {
   const widths = heads.map((head, column) =>
     Math.max(head.length, ...rows.map((row) => row[column]?.length ?? 0)),

@@ -1,4 +1,4 @@
-/** The model of the protocol: nothing breaks as it stands, something breaks without any of its rules. */
+/** Checks that the protocol model satisfies its invariants and that every rule is necessary. */
 import { readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -10,8 +10,8 @@ const says = await rules();
 const long = process.env["FENCELINE_LONG"] !== undefined;
 const published = await readFile(join(dirname(modelFile), "README.md"), "utf8");
 
-describe("as it stands", () => {
-  it.each(scenarios)("nothing breaks: $name", async (scenario) => {
+describe("with all rules", () => {
+  it.each(scenarios)("satisfies the invariants: $name", async (scenario) => {
     const verdict = await check(long ? scenario.bounds : scenario.quick, { quick: !long });
     expect(verdict.broken).toBeUndefined();
     expect(verdict.states).toBeGreaterThan(10_000);
@@ -20,21 +20,21 @@ describe("as it stands", () => {
 });
 
 describe("without a rule", () => {
-  // Model and rules change together and rarely: each run takes some out, the long one all.
+  // The model rarely changes, so the default run samples the rules and the long run checks all of them.
   it.each(removals.filter((_, at) => long || at % 6 === 0))(
-    "something breaks, as published: $rule",
+    "finds the documented violation: $rule",
     async (removal) => {
       const verdict = await check(removal.bounds, { removed: removal.rule, search: removal.search });
       expect(published).toContain(removedLine(removal, says.get(removal.rule) ?? "", verdict));
     },
   );
 
-  it("every rule of the model is taken out once", () => {
+  it("lists exactly one removal for each rule", () => {
     expect(removals.map(({ rule }) => rule).toSorted()).toEqual([...says.keys()].toSorted());
   });
 });
 
-it("the protocol's text names exactly the rules of the model", async () => {
+it("the protocol documentation and the model name the same rules", async () => {
   const protocol = await readFile(join(dirname(modelFile), "../../concepts/protocol.md"), "utf8");
   const named = [...protocol.matchAll(/\[R (\w+)\]/g)].map(([, rule]) => rule);
   expect(new Set(named)).toEqual(new Set(says.keys()));

@@ -1,7 +1,7 @@
 /**
- * Baselines: locks that people use instead, in the same world and judged by the same checks. Three writers take turns;
- * now and then one stands still, or its messages are slow. A writer asks its lock right before it writes, as well as
- * anybody can; between the answer and the effect lies what no lock can see.
+ * Runs conventional locks under the same simulation and checks. Three writers contend while subject to pauses and
+ * network delays. Each checks its lock just before writing, but no lock can cover the gap between that check and the
+ * write.
  */
 import type { HolderId } from "../../src/core/lease.ts";
 import { noToken, type Token } from "../../src/core/token.ts";
@@ -17,7 +17,7 @@ import { makeRecorder } from "./recorder.ts";
 import { type Actor, makeActor, makeTrueTime, trueClock, type TrueTime } from "./time.ts";
 import { limited } from "./transports.ts";
 
-/** A place that takes whatever comes: the mark is moved, and nobody compares. */
+/** A boundary that advances its high-water mark but accepts every write. */
 export const takesAll: typeof makeDurableBoundary = (options, deps) => {
   const inner = makeDurableBoundary(options, deps);
   const { recorder } = deps;
@@ -34,7 +34,7 @@ export const takesAll: typeof makeDurableBoundary = (options, deps) => {
   };
 };
 
-/** A place that tells its mark to whoever asks, and takes whatever comes: the writer compares. */
+/** Simulates a client-side token check that is not atomic with the write. */
 export const tellsAll: typeof makeDurableBoundary = (options, deps) => {
   const all = takesAll(options, deps);
   return {
@@ -44,11 +44,11 @@ export const tellsAll: typeof makeDurableBoundary = (options, deps) => {
   };
 };
 
-/** A lock as its user sees it. */
+/** Client interface of a lock. */
 interface Lock {
-  /** Returns once it is had, with a number that grows from owner to owner. */
+  /** Waits for the lock and returns a number that increases with each owner. */
   acquire(): Promise<Token>;
-  /** As far as this side knows. */
+  /** Whether the client believes that it holds the lock. */
   held(): boolean;
   release(): Promise<void>;
 }
@@ -60,11 +60,11 @@ interface World {
   link: Link;
 }
 
-/** One request to a service that is never away. */
+/** Sends one request to an always-available service. */
 const asked = <T>({ network, actor, link }: World, serve: () => Promise<T>): Promise<T> =>
   limited(actor, 5_000, undefined, network.carry([link], undefined, serve), () => new Error("no answer"));
 
-/** Tries until it works. */
+/** Retries until the request succeeds. */
 const insisting = async <T>(world: World, serve: () => Promise<T>): Promise<T> => {
   for (;;)
     try {
@@ -76,7 +76,7 @@ const insisting = async <T>(world: World, serve: () => Promise<T>): Promise<T> =
 
 const ttlMs = 5_000;
 
-/** A store with leases that run out by its own clock, and a key that goes with its lease; the revision is the token. */
+/** An etcd-style mutex: a key attached to a lease that expires on the server's clock. The revision is the token. */
 export const etcdMutex = (time: TrueTime) => {
   let revision = 0n;
   let owner: object | undefined;
@@ -142,8 +142,8 @@ const durationMs = 6_000;
 const deadlineMs = 4_000;
 
 /**
- * Leader election as client-go does it: a Lease, the time of its last change by one's own clock, a deadline for one's
- * own renewals that comes before that. The number of transitions is the token.
+ * client-go-style leader election: expiry is measured locally from the last observed Lease change, and the renew
+ * deadline is shorter than the lease duration. `leaseTransitions` is the token.
  */
 export const leaderElection = (time: TrueTime) => {
   const api = makeMemApi({ clock: trueClock(time), random: makeFakeRandom(1) });
@@ -160,7 +160,7 @@ export const leaderElection = (time: TrueTime) => {
       renewTime: new Date(Number(clock.wall() / 1000n)).toISOString().replace("Z", "000Z"),
       leaseTransitions: transitions,
     });
-    /** The number of transitions, if the Lease is ours by now. */
+    /** Returns `leaseTransitions` if this client now holds the Lease. */
     const acquireOrRenew = async (): Promise<number | undefined> => {
       const sent = clock.mono();
       const found = await asked(world, () => client.get(leaseKind, ref));
@@ -220,7 +220,7 @@ export const leaderElection = (time: TrueTime) => {
   };
 };
 
-/** Three writers under one lock for a while; `place` is where they write. */
+/** Runs three writers that share a lock and write to the boundary created by `place`. */
 export const runBaseline = async (
   seed: number,
   locksOf: (time: TrueTime) => (world: World) => Lock,

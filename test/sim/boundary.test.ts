@@ -6,7 +6,7 @@ import { makeTrueTime } from "./time.ts";
 
 const token = (value: bigint) => value as Token;
 
-test("who enters in the moment in which two advances go through meets the mark of both", async () => {
+test("checks a waiting transaction against the mark left by two concurrent advances", async () => {
   const time = makeTrueTime();
   const place = { name: "orders-0", resource: "shop/orders", onGrant: true };
   const boundary = makeDurableBoundary(place, { time, recorder: makeRecorder(time) });

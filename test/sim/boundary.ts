@@ -1,7 +1,7 @@
 /**
- * A protected place in memory that does what §7 of the protocol asks of one: marks and effects are durable together,
- * compare and effect are one step, a transaction under way is waited for and ended after a while, and whoever lost its
- * past is closed until it is opened again.
+ * In-memory implementation of the protocol's boundary contract. High-water marks and effects are durable together, and
+ * the token check is atomic with the effect. An advance waits for open transactions and aborts them after a timeout.
+ * After possible data loss, the boundary stays closed until it is reopened.
  */
 import type { Advance, Marks, Refusals, Verification } from "../../src/boundary/port.ts";
 import type { HolderId } from "../../src/core/lease.ts";
@@ -20,7 +20,7 @@ interface State {
   granted: Token;
   holder: HolderId | undefined;
   refused: Refusals;
-  /** What the protected state is: token and attempt of the last effect. */
+  /** The protected data: the token and attempt of the last effect. */
   last: { token: Token; attempt: HolderId } | undefined;
 }
 
@@ -40,16 +40,16 @@ export interface DurableBoundary {
   marks(): Promise<Marks>;
   verify(): Promise<Verification>;
   reopen(token: Token, holder: HolderId | undefined, closing: string): Promise<Advance>;
-  /** Compares and holds what it saw until `commit`, which makes the effect durable. */
+  /** Checks the token and locks the high-water mark until `commit` makes the effect durable. */
   enter(token: Token, attempt: HolderId): Promise<Transaction | Refusal>;
   commit(transaction: Transaction): "accepted" | Refusal;
-  /** Somebody's hand, or another cluster that issues here. */
+  /** Raises the high-water mark externally, as an administrator or another cluster would. */
   raise(token: Token): Promise<void>;
   setIssuer(issuer: string | undefined): void;
-  /** As a restart of the database: what was open is gone, and it is closed until it is opened again. */
+  /** Simulates a database restart: aborts open transactions and closes the boundary. */
   restart(): void;
   snapshot(): State;
-  /** As a restore from a backup, or a failover to a copy that is behind. */
+  /** Simulates a restore from backup or a failover to a lagging replica. */
   restore(state: State): void;
   mark(): Token;
 }
@@ -94,7 +94,7 @@ export const makeDurableBoundary = (
     if (open.size === 0) drained?.();
   };
 
-  /** Does `act` while nobody is within. Nothing lies between the last look and the act: others wake in the same moment. */
+  /** Runs `act` with no transaction open. There is no await after the last check, because other waiters wake too. */
   const alone = async <T>(act: () => T): Promise<T> => {
     for (let other = exclusive; other !== undefined; other = exclusive) await other;
     if (open.size === 0) return act();
@@ -183,7 +183,7 @@ export const makeDurableBoundary = (
 
     async enter(token, attempt) {
       for (let other = exclusive; other !== undefined; other = exclusive) await other;
-      // To raise the mark takes what every older transaction holds until its end.
+      // Raising the high-water mark needs the lock that open transactions hold.
       const raises = token > state.granted && judge(token) === undefined;
       return raises ? alone(() => admit(token, attempt)) : admit(token, attempt);
     },

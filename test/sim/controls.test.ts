@@ -1,4 +1,4 @@
-/** What is used elsewhere shows a stale effect in this harness, and the comparison at the place is what ends that. */
+/** Controls: conventional locks allow stale writes in this harness, and a token check at the boundary prevents them. */
 import { describe, expect, test } from "vitest";
 import { checkHistory } from "../harness/history-checker/check.ts";
 import type { HistoryEvent } from "../harness/history-checker/history.ts";
@@ -6,7 +6,7 @@ import { makeDurableBoundary } from "./boundary.ts";
 import { runBaseline, etcdMutex, leaderElection, takesAll, tellsAll } from "./baselines.ts";
 import { simulate } from "./simulate.ts";
 
-/** The first seed with an effect under a token that was not the newest any more. */
+/** Returns the first seed in which an effect with a stale token is accepted. */
 const firstStale = async (
   most: number,
   run: (seed: number) => Promise<readonly HistoryEvent[]>,
@@ -24,12 +24,12 @@ const tried = 20;
 const effects = (history: readonly HistoryEvent[]) => history.filter(({ kind }) => kind === "effect").length;
 
 describe("a stale effect becomes durable", () => {
-  test("under a lock without tokens: ours, with a place that takes whatever comes", async () => {
+  test("with a Fenceline lease if the boundary ignores tokens", async () => {
     const run = async (seed: number) => (await simulate({ seed, place: takesAll })).history;
     expect(await firstStale(tried, run)).toBeDefined();
   });
 
-  test("with tokens that only their bearer compares", async () => {
+  test("if only the writer checks its token", async () => {
     const run = async (seed: number) => (await simulate({ seed, place: tellsAll })).history;
     expect(await firstStale(tried, run)).toBeDefined();
   });

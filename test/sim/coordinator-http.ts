@@ -1,6 +1,6 @@
 /**
- * The coordinator's face without HTTP: what src/coordinator/http.ts does with a call and its answer, at the end of a
- * simulated network. Each call is written into the history as it came and went at the coordinator's own edge.
+ * Stands in for src/coordinator/http.ts on the simulated network. Each call is recorded in the history with its start
+ * and end times at the coordinator.
  */
 import { waitedHeader } from "../../src/api/headers.ts";
 import { problem } from "../../src/api/problem.ts";
@@ -21,16 +21,16 @@ import type { Recorder } from "./recorder.ts";
 import type { Actor } from "./time.ts";
 import { limited } from "./transports.ts";
 
-/** One replica as callers reach it. */
+/** A replica as seen by its clients. */
 export interface Replica {
   actor: Actor;
-  /** From anybody to it. */
+  /** Inbound link shared by all clients. */
   link: Link;
   coordinator: Coordinator;
   state?: ApiDeps["state"];
-  /** Nothing listens before it is ready, nor after its end. */
+  /** False before the replica is ready and after it exits. */
   listens(): boolean;
-  /** Serves what is about tasks. */
+  /** Handles task routes. */
   tasks?: (identity: string, request: JsonRequest) => Promise<JsonAnswer>;
 }
 
@@ -44,7 +44,7 @@ interface Body {
 
 type Answer = Awaited<ReturnType<Coordinator["acquire" | "renew" | "release" | "force"]>>;
 
-/** Answers that promise nothing: it may have been done, or may still be. */
+/** Error codes after which the operation may have been applied, or may still be. */
 const open: readonly string[] = ["outcome_unknown", "store_unavailable", "boundary_closed", "not_ready"];
 
 const jsonOf = (answer: Answer): JsonAnswer => {
@@ -136,13 +136,13 @@ export const serve = async (
   }
 };
 
-/** As the shipped server answers what no handler caught. */
+/** Maps an unhandled error to a response, as the real server does. */
 const unforeseen = (error: unknown): JsonAnswer => {
   const body = problem("outcome_unknown", `unexpected failure: ${String(error)}`);
   return { status: body.status, headers: {}, body };
 };
 
-/** HTTP of one caller: each request goes to one of the replicas that listen, as behind a Service. */
+/** HTTP client that sends each request to one of the ready replicas, like a Service. */
 export const makeSimHttp = (
   { network, recorder, replicas }: { network: Network; recorder: Recorder; replicas: () => Replica[] },
   { actor, link, identity, pick }: { actor: Actor; link: Link; identity: string; pick: () => number },
@@ -155,7 +155,7 @@ export const makeSimHttp = (
       throw new NoAnswer("connection refused");
     const links = [link, replica.link];
     const gone = new AbortController();
-    // What arrives twice arrives at two replicas: whoever stands between tries another one.
+    // A duplicate goes to a different replica, as with a retrying proxy.
     const others = [replica, ...listening.filter((other) => other !== replica)];
     let copies = 0;
     const work = network.carry(links, replica.actor, () => {
@@ -171,7 +171,7 @@ export const makeSimHttp = (
         (why) => new NoAnswer(why === "late" ? "no answer in time" : "aborted"),
       );
     } catch (error) {
-      // The other side hears of it only where messages get through.
+      // The server notices the disconnect only if it is reachable and running.
       if (!link.trouble().cutThere && !replica.link.trouble().cutThere && !replica.actor.paused())
         gone.abort();
       throw error instanceof Broken ? new NoAnswer(error.message) : error;

@@ -1,10 +1,10 @@
 /**
- * Which branches of the protocol the seeds reach, and nothing but the seeds:
+ * Measures the protocol code covered by simulation seeds alone:
  *
  *     npm run sim:coverage -- [--seeds 1..1000] [--write]
  *
- * Counted by V8 in blocks: the body of every function and every branch that can be left out. Exit code 1: a block is
- * reached by no seed. `--write` puts the table into docs/development/sim-coverage.md.
+ * Uses V8 block coverage (function bodies and branches) and exits with 1 if any block is uncovered. `--write` updates
+ * the table in docs/development/sim-coverage.md.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { type Profiler, Session } from "node:inspector/promises";
@@ -16,7 +16,7 @@ import { describeSearch, searchSeeds } from "./seed-search.ts";
 const root = join(import.meta.dirname, "../..");
 const page = "docs/development/sim-coverage.md";
 
-/** The HTTP face is not part of the simulation: it has its own tests. */
+/** The HTTP layer is not simulated and has its own tests. */
 const face = ["http", "auth", "ttl-cache", "rejection-events", "task-http", "task-resource"].map(
   (name) => `src/coordinator/${name}.ts`,
 );
@@ -24,7 +24,7 @@ const face = ["http", "auth", "ttl-cache", "rejection-events", "task-http", "tas
 interface File {
   name: string;
   functions: number;
-  /** What no seed reached, with its line. */
+  /** Blocks that no seed covered. */
   missed: { line: number; text: string }[];
 }
 
@@ -72,7 +72,7 @@ const [, first = "1", last = "1000"] = /^(\d+)\.\.(\d+)$/.exec(values.seeds) ?? 
 const session = new Session();
 session.connect();
 await session.post("Profiler.enable");
-// Whether, not how often: that leaves the code nearly as fast as it is.
+// Binary coverage has much less overhead than call counts.
 await session.post("Profiler.startPreciseCoverage", { callCount: false, detailed: true });
 console.log(describeSearch(await searchSeeds(Number(first), Number(last))));
 const { result } = await session.post("Profiler.takePreciseCoverage");

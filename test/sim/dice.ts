@@ -1,4 +1,4 @@
-/** Everything that a seed decides. */
+/** Seeded source of random choices. */
 import { makeFakeRandom } from "../support/clock.ts";
 
 export type Dice = ReturnType<typeof makeDice>;

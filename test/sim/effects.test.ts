@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { awaits, type EffectCounts, simulateEffects } from "./effects.ts";
 import { isLong } from "./long.ts";
 
-test("no effect happens twice, and none that happened is called undone", {
+test("never duplicates a side effect or records an applied one as rejected", {
   timeout: isLong ? 3_600_000 : 300_000,
 }, async () => {
   const started = performance.now();
@@ -33,7 +33,7 @@ test("no effect happens twice, and none that happened is called undone", {
     `${seeds} seeds, nothing broken: ${effects} effects in ${seconds} s, ${requests} requests, ${repeated} of them repeated, ${staleRefused} stale ones refused, ${unknown} effects unknown in the end, ${decided} decided`,
   );
   expect(effects).toBeGreaterThanOrEqual(100_000);
-  // A run in which little went wrong would show little.
+  // Ensure that the run exercised enough failures to be meaningful.
   expect(repeated).toBeGreaterThan(10_000);
   expect(staleRefused).toBeGreaterThan(10_000);
   expect(unknown).toBeGreaterThan(1_000);
@@ -41,7 +41,7 @@ test("no effect happens twice, and none that happened is called undone", {
   for (const at of awaits) expect(deaths.get(at)).toBeGreaterThan(100);
 });
 
-test("the same seed is the same run, to the last request", async () => {
+test("produces an identical trace for the same seed", async () => {
   const runs: string[][] = [];
   for (const seed of [7, 7, 8]) {
     const lines: string[] = [];

@@ -1,7 +1,7 @@
 /**
- * Effects outside, under faults, by one seed: owners follow one another and carry out the same orders with the shipped
- * `src/ledger/run.ts`. They die, stand still or go on as if nothing had happened; what they ask the ledger and the
- * payment provider gets lost, comes late or comes twice. In the end the provider's books judge what the ledger says.
+ * Seeded simulation of external side effects. Successive holders process the same orders with `src/ledger/run.ts`. They
+ * crash, pause or ignore lease loss, and their requests to the ledger and payment provider are lost, delayed or
+ * duplicated. Finally, the ledger is checked against the provider's records.
  */
 import type { EffectState, SendEnd } from "../../src/core/effect.ts";
 import type { Token } from "../../src/core/token.ts";
@@ -25,14 +25,14 @@ const ordersEach = 100;
 const resource = "shop/orders";
 const leaseMs = 15_000;
 const minuteMs = 60_000;
-/** Longer than a request can be on its way: only then do people look into the provider's books. */
+/** Delay before manual reconciliation. Must exceed the time that a request can be in flight. */
 const lookAfterMs = minuteMs;
-/** A request is on its way for this long at most. */
+/** Maximum time that a request is in flight. */
 const travelMost = 20_000;
-/** Clocks differ by so much. */
+/** Slowest and fastest clock rates. */
 const rates = [0.95, 1.05] as const;
 
-/** Where a process waits, and may die. */
+/** Await points at which a process can crash. */
 export const awaits = ["read", "was read", "write", "was written", "request", "answer"] as const;
 type Await = (typeof awaits)[number];
 
@@ -44,17 +44,17 @@ interface EffectViolation {
 
 export interface EffectCounts {
   effects: number;
-  /** Requests that left. */
+  /** Requests sent to the provider. */
   requests: number;
-  /** Of these, repeated under a key that was sent before. */
+  /** Requests that reused an idempotency key. */
   repeated: number;
-  /** What the provider did. */
+  /** Charges applied by the provider. */
   done: number;
-  /** Sends that the ledger refused under an old token. */
+  /** Sends that the ledger rejected for a stale token. */
   staleRefused: number;
-  /** Effects that nobody knows the end of. */
+  /** Effects whose outcome remained unknown. */
   unknown: number;
-  /** Those that somebody decided. */
+  /** Effects resolved manually. */
   decided: number;
 }
 
@@ -65,29 +65,29 @@ export interface SimulatedEffects {
   died: Await[];
 }
 
-/** One for all: there are many, and nobody reads where they come from. */
+/** Shared instances, because these errors are frequent and their stack traces are unused. */
 const stale = new Error("stale_fencing_token");
 const lost = new OutcomeUnknown("lost");
 
-/** What a caller learns of the effect. */
+/** The effect's outcome as seen by the caller. */
 const endOf = (outcome: EffectOutcome | Error): EffectState | SendEnd | undefined => {
   if (outcome instanceof Error) return undefined;
   if (outcome.outcome === "known") return outcome.entry.effect.state;
   return outcome.outcome === "sent" ? outcome.sent.end : undefined;
 };
 
-/** It remembers a key for `memoryMs` since it came first, and answers the same again. */
+/** A payment provider that replays its response for `memoryMs` after an idempotency key is first used. */
 const makeProvider = (time: TrueTime, dice: Dice, memoryMs: number) => {
   const keys = new Map<string, { since: number; result?: SendResult }>();
   const books = new Map<string, number>();
   return {
-    /** How often it did this. */
+    /** Number of times that this order was charged. */
     did: (order: string): number => books.get(order) ?? 0,
     /** Authorization and validation run before the idempotency layer, and ignore earlier requests. */
     rejectsEarly: (): boolean => dice.chance(0.03),
     async take(order: string, key: string): Promise<SendResult> {
       const known = keys.get(key);
-      // "Key in use": it is still at it, and nobody knows how that ends.
+      // While the first request is still running, a retry gets "key in use", which is an unknown outcome.
       if (known !== undefined && time.now() - known.since < memoryMs)
         return known.result ?? { end: "unknown" };
       if (dice.chance(0.02)) return { end: "undone" };
@@ -96,7 +96,7 @@ const makeProvider = (time: TrueTime, dice: Dice, memoryMs: number) => {
       const declined = dice.chance(0.05);
       if (!declined) books.set(order, (books.get(order) ?? 0) + 1);
       if (dice.chance(0.05)) await time.sleep(dice.int(1, 2 * minuteMs));
-      // Now and then it fails after the deed.
+      // The provider occasionally fails after applying the charge.
       const end = declined ? "rejected" : dice.chance(0.02) ? "unknown" : "succeeded";
       entry.result = { end, answer: `${order} ${end}`, conclusive: true };
       return entry.result;
@@ -118,18 +118,18 @@ interface World {
   violations: EffectViolation[];
   died: Await[];
   counts: Pick<EffectCounts, "requests" | "repeated" | "staleRefused" | "decided">;
-  /** Nothing goes wrong any more. */
+  /** True once fault injection has stopped. */
   isCalm: boolean;
-  /** False once it is calm. */
+  /** Randomly decides whether to inject a fault. Always false after faults stop. */
   unlucky: (share: number) => boolean;
   note: (what: string) => void;
 }
 
-/** A process of an owner. `wait` is where it may die or stand still, `step` where it can only die. */
+/** A holder process. It can crash or pause at `wait`, but only crash at `step`. */
 const makeProcess = ({ time, dice, isCalm, unlucky, note, died }: World, name: string) => {
   const actor = makeActor(time, { name, rate: isCalm ? 1 : dice.pick(...rates) });
   const dies = unlucky(0.7) ? { at: dice.pick(...awaits), after: dice.int(0, 50) } : undefined;
-  // What a request does between its last check and its first byte nobody can take back.
+  // Never pause between the last check and the send: no client-side logic can protect that window.
   const stops = unlucky(0.5)
     ? { at: dice.pick("read", "was read", "write", "was written", "answer"), after: dice.int(0, 50) }
     : undefined;
@@ -154,7 +154,7 @@ const makeProcess = ({ time, dice, isCalm, unlucky, note, died }: World, name: s
 };
 type Process = ReturnType<typeof makeProcess>;
 
-/** The ledger, as far as this process reaches it. */
+/** Wraps the ledger in this process's unreliable connection. */
 const reach = ({ time, dice, ledger, unlucky }: World, { actor, wait }: Process): Ledger => {
   const cutFrom = time.now() + dice.int(0, 5 * minuteMs);
   const cutMs = unlucky(0.3) ? dice.int(1_000, 2 * minuteMs) : 0;
@@ -166,7 +166,7 @@ const reach = ({ time, dice, ledger, unlucky }: World, { actor, wait }: Process)
   };
   const writing = async <T>(write: () => Promise<T>): Promise<T> => {
     await wait("write");
-    // It arrives a second time, or late though it was believed lost.
+    // The write is duplicated, or arrives after it was presumed lost.
     if (unlucky(0.02)) time.at(time.now() + dice.int(0, 5_000), () => void write().catch(() => {}));
     await travel();
     const written = await write();
@@ -188,7 +188,7 @@ const reach = ({ time, dice, ledger, unlucky }: World, { actor, wait }: Process)
   };
 };
 
-/** One request to the provider, and what its sender hears of it. */
+/** Sends one request to the provider and returns the result that the sender observes. */
 const send = async (
   world: World,
   { actor, step, wait }: Process,
@@ -213,7 +213,7 @@ const send = async (
     if (unlucky(0.02)) return { end: "unknown" };
     if (provider.rejectsEarly()) return { end: "rejected" };
     const answer = await provider.take(order, key);
-    // Where keys are honoured a proxy repeats what it got no answer to.
+    // If the provider supports idempotency keys, a proxy may retry the request.
     const isRepeated = memoryMs > 0 && answer.end !== "undone" && unlucky(0.03);
     return isRepeated ? provider.take(order, key) : answer;
   };
@@ -225,7 +225,7 @@ const send = async (
   return unlucky(0.02) ? { end: "unknown" } : result;
 };
 
-/** Somebody is granted the resource, and carries out all orders, whatever becomes of the right. */
+/** Starts a new holder that processes every order, even after losing its lease. */
 const own = (world: World): void => {
   const { time, dice, random, memoryMs, names, grants, counts, isCalm } = world;
   const token = grants.push(time.now());
@@ -270,12 +270,12 @@ const own = (world: World): void => {
   const inOrder = async (list: readonly EffectName[]): Promise<void> => {
     for (const name of list) await carryOut(name);
   };
-  // Some are asked for twice, from both ends of the list: now and then at the same moment.
+  // Process half of the orders again in reverse, so that some duplicates run concurrently.
   for (const list of [names, names.toReversed().slice(0, ordersEach / 2)])
     for (const lane of [0, 1, 2, 3, 4]) void inOrder(list.filter((_, at) => at % 5 === lane));
 };
 
-/** Somebody looks into the provider's books, and says what is there. */
+/** Simulates an operator resolving unknown effects from the provider's records. */
 const reconcile = async ({ ledger, provider, dice, counts, note }: World): Promise<void> => {
   for (const entry of await ledger.list({ resource, open: true })) {
     if (entry.effect.state !== "unknown" || entry.changedMs < lookAfterMs || dice.chance(0.5)) continue;
@@ -286,7 +286,7 @@ const reconcile = async ({ ledger, provider, dice, counts, note }: World): Promi
   }
 };
 
-/** What is wrong with an effect that is over. */
+/** Checks an effect's final state against the number of times that it was applied. */
 const judge = (state: EffectState, did: number): [invariant: string, message: string] | undefined => {
   if (did > 1) return ["twice", `was done ${did} times`];
   if (did > 0 && state === "rejected") return ["lost", "was done, and the ledger says that it was not"];
@@ -328,7 +328,7 @@ export const simulateEffects = async (
     at += dice.pick(10_000, minuteMs, 5 * minuteMs, 40 * minuteMs);
     if (dice.chance(0.5)) time.at(at - 1, () => void reconcile(world));
   }
-  // All that stood still has gone on by then; the last owner finds a quiet world.
+  // Wait for all paused processes to resume, then run the last holder without faults.
   await time.run(at + 90 * minuteMs);
   world.isCalm = true;
   own(world);

@@ -1,2 +1,2 @@
-/** The long run: more of everything that takes time. */
+/** Whether this is the long run, which uses more seeds and iterations. */
 export const isLong = process.env["FENCELINE_LONG"] === "1";

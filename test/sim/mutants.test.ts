@@ -11,7 +11,7 @@ test("docs/development/mutants.md lists every mutant and no other", () => {
   expect(text).toBe(page(kills));
 });
 
-describe("the seed that docs/development/mutants.md names kills", () => {
+describe("the seed recorded in docs/development/mutants.md kills", () => {
   const killed = mutants.filter(({ name }) => kills.has(name));
   test.concurrent.for(killed)("$name", { timeout: 120_000 }, async (mutant, { expect }) => {
     const told = kills.get(mutant.name);

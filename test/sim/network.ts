@@ -1,26 +1,26 @@
-/** What lies between two parties: delays, and whatever faults put on it for a while. */
+/** Simulated network with latency and injected faults. */
 import type { Random } from "../../src/runtime/clock.ts";
 import { type Actor, never, type TrueTime } from "./time.ts";
 
-/** What is wrong with a link now. Chances are 0 … 1 per message. */
+/** Active faults on a link. Probabilities are per message, from 0 to 1. */
 export interface Trouble {
   cutThere: boolean;
   cutBack: boolean;
-  /** Chance that a message, or an answer, is lost. */
+  /** Probability of losing a request (`loses`) or a response (`losesAnswers`). */
   loses: number;
   losesAnswers: number;
   /** Chance that a message arrives a second time, later. */
   doubles: number;
-  /** Added to each message, up to this many milliseconds: they overtake one another. */
+  /** Maximum random delay added to each message, which causes reordering. */
   slowMs: number;
-  /** Chance that a message is held up, by up to so many milliseconds, while others pass it. */
+  /** Probability that a message is delayed by up to `stallMs`. */
   stalls: number;
   stallMs: number;
-  /** Chance that the connection breaks under a message: an error, and nobody knows what was done. */
+  /** Probability of a connection reset, which leaves the outcome unknown. */
   breaks: number;
-  /** Nobody listens: at once an error, and surely not done. */
+  /** Connections are refused, so requests fail immediately without being applied. */
   refused: boolean;
-  /** The link itself is misconfigured: nothing is even tried. */
+  /** The client is misconfigured and fails before connecting. */
   unusable: boolean;
 }
 
@@ -38,12 +38,12 @@ export const noTrouble: Trouble = {
   unusable: false,
 };
 
-/** One hop between two parties. Several troubles may lie on it at a time. */
+/** One network hop. Several faults can be active at once. */
 export interface Link {
   trouble(): Trouble;
-  /** Adds trouble; returns what takes it away again. */
+  /** Adds a fault and returns a function that removes it. */
   add(trouble: Partial<Trouble>): () => void;
-  /** The next message is held back before it arrives, or its answer before it leaves, while `hold` lasts. */
+  /** Holds the next request (`there`) or response (`back`) until `hold` resolves. */
   hold(phase: "there" | "back", hold: Promise<void>): void;
 }
 
@@ -68,16 +68,16 @@ const sum = (all: Iterable<Partial<Trouble>>): Trouble => {
 export interface Network {
   link(): Link;
   /**
-   * Carries one request and its answer. Never settles where either is lost: the sender has to have a time limit.
-   * Throws a {@link Broken} where the connection broke. What `serve` throws is an answer, too.
+   * Delivers a request and its response. Never settles if either is lost, so the sender needs a timeout. Throws {@link
+   * Broken} on a connection reset. An error from `serve` is delivered like a response.
    */
   carry<T>(link: readonly Link[], to: Actor | undefined, serve: () => Promise<T>): Promise<T>;
   refused(link: readonly Link[]): boolean;
-  /** How long a message under way takes now. */
+  /** Draws the latency of one message. */
   delayMs(link: readonly Link[]): number;
 }
 
-/** The connection broke while an answer was awaited. */
+/** The connection was reset before the response arrived. */
 export class Broken extends Error {}
 
 interface Held {
@@ -103,7 +103,7 @@ export const makeNetwork = (time: TrueTime, random: Pick<Random, "float">): Netw
     }
   };
 
-  /** The sender hears of it after a while; what it sent arrives before that, or later, or never. */
+  /** Reports a reset after a delay. The request may arrive before it, after it or never. */
   const broken = async (link: readonly Link[], to: Actor | undefined, serve: () => Promise<unknown>) => {
     const { stallMs } = troubleOn(link);
     const arrives = async () => {

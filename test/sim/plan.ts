@@ -1,4 +1,4 @@
-/** All of a run, decided by its seed before it begins: who takes part, what they do, and what goes wrong when. */
+/** The plan of a run, derived from its seed: participants, their behavior and the fault schedule. */
 import type { Trouble } from "./network.ts";
 
 export interface ResourcePlan {
@@ -12,10 +12,10 @@ export interface ResourcePlan {
 /** One acquisition of a worker. */
 export interface Turn {
   thinkMs: number;
-  /** Undefined: as long as it takes. */
+  /** Undefined waits indefinitely. */
   waitMs: number | undefined;
   effects: { afterMs: number; transactionMs: number }[];
-  /** How many more times it writes after the loss of its right; 0 behaves. */
+  /** Number of writes after losing the lease. 0 for a well-behaved worker. */
   stale: number;
   end: "release" | "crash" | "abandon";
 }
@@ -27,23 +27,23 @@ export interface WorkerPlan {
   turns: Turn[];
 }
 
-/** What a replica asks or tells next makes a fault happen just then, and is held for a while. */
+/** Fires a fault at a replica's next matching protocol step, and delays that step. */
 export interface Trigger {
   index: number;
   when: "read" | "there" | "back" | "advance" | "advanced" | "reopen";
-  /** Of what it asks of the API server: anything, the next thing about a Lease, or the next write that grants or makes one. */
+  /** API requests to match: any request, any Lease request, a grant, or a Lease creation. */
   of: "anything" | "leases" | "grants" | "makes";
-  /** For longer than a request waits: its outcome is unknown, and a write that was held there lands late. */
+  /** Delay of the step. Beyond the request timeout, the outcome is unknown and a held write is applied late. */
   holdMs: number;
-  /** The fault happens at the end of that, and not at its beginning. */
+  /** Injects the fault after the delay instead of before it. */
   late: boolean;
-  /** Then the connection is gone: at once an error, and an unknown outcome. */
+  /** Resets the connection after the delay, leaving the outcome unknown. */
   reset: boolean;
 }
 
 /**
- * `replica` and `worker`: index. Times in milliseconds; `forMs` is how long it lasts. With a `trigger` it is armed at
- * that time.
+ * A scheduled fault. `index` selects the replica or worker, and `forMs` is the duration. With a `trigger`, the fault is
+ * only armed at `atMs`.
  */
 export type Fault = { atMs: number; trigger?: Trigger } & (
   | { kind: "pause"; who: "replica" | "worker"; index: number; forMs: number }
@@ -67,11 +67,11 @@ export type Fault = { atMs: number; trigger?: Trigger } & (
       phase: "there" | "back";
       forMs: number;
     }
-  /** Nothing but what its trigger does: one of several stands still between two steps. */
+  /** Has no effect beyond its trigger, which delays one operation between two steps. */
   | { kind: "stall" }
   | { kind: "wall"; who: "replica" | "worker"; index: number; ms: number }
   | { kind: "rate"; who: "replica" | "worker"; index: number; rate: number; forMs: number }
-  /** `of`: the plural of one resource; else all of them. */
+  /** `of` limits the fault to one plural resource name. */
   | { kind: "watches"; index: number; how: "cut" | "silent" | "compacted"; of?: string }
   | { kind: "force"; resource: number }
   | { kind: "delete-lease"; resource: number }
@@ -82,14 +82,14 @@ export type Fault = { atMs: number; trigger?: Trigger } & (
       resource: number;
       how: "holder" | "nobody" | "time" | "termless" | "huge" | "lower" | "void" | "unlabelled" | "format";
     }
-  /** A backup tool deletes the Lease and makes it again from an old copy: text and holder of then, a uid of now. */
+  /** A backup tool recreates the Lease with old content and a new UID. */
   | { kind: "put-back"; resource: number; backMs: number; forced: boolean }
-  /** Somebody who knows of no tokens writes to what is protected. */
+  /** A client writes to the boundary without a token. */
   | { kind: "bare-write"; resource: number }
   | { kind: "spec"; resource: number; change: "floor" | "duration" | "suspend"; forMs: number }
-  /** People name another place; `back`: one that they had named before, if there is any. */
+  /** The spec selects a new boundary or, with `back`, the previous one if any. */
   | { kind: "move"; resource: number; back: boolean }
-  /** `noticed`: watches break and show it. Otherwise all replicas are new at the same moment. */
+  /** If `noticed`, watches reveal the restore. Otherwise all replicas restart with it. */
   | { kind: "etcd-restore"; backMs: number; noticed: boolean }
   | { kind: "boundary-restart"; resource: number }
   | { kind: "boundary-restore"; resource: number; backMs: number }
@@ -98,7 +98,7 @@ export type Fault = { atMs: number; trigger?: Trigger } & (
   | RareFault
 );
 
-/** Rare faults: edits where nobody should edit, and calls that no shipped client makes. */
+/** Rare faults, such as unsupported manual edits and misbehaving clients. */
 export type RareFault =
   | { kind: "rogue-call"; resource: number; call: RogueCall }
   /** The sequence is edited by hand. */
@@ -108,9 +108,9 @@ export type RareFault =
       how: "sealed" | "foreign" | "copied" | "gone" | "lower";
       forMs: number;
     }
-  /** No token is left but a few. */
+  /** The token space is almost exhausted. */
   | { kind: "exhaust"; resource: number }
-  /** The API server refuses our writes of one kind. */
+  /** The API server rejects one kind of Fenceline write. */
   | {
       kind: "denied";
       resource: number;
@@ -119,9 +119,9 @@ export type RareFault =
       reason: "Forbidden" | "TooManyRequests";
       forMs: number;
     }
-  /** Somebody writes to the Lease just before each of our writes. */
+  /** Another client updates the Lease just before each Fenceline write. */
   | { kind: "churn"; times: number; forMs: number }
-  /** Our next writes of the Lease are carried out, something else happens, and only then the connection breaks. */
+  /** A Lease write is applied, the `also` fault occurs, and then the connection is reset. */
   | {
       kind: "reset";
       resource: number;
@@ -130,7 +130,7 @@ export type RareFault =
       holdMs: number;
       times: number;
     }
-  /** Somebody raises the mark just before it is told of a grant. */
+  /** The high-water mark is raised externally just before an advance. */
   | {
       kind: "mark";
       resource: number;
@@ -140,14 +140,14 @@ export type RareFault =
   | { kind: "boundary-issuer"; resource: number; forMs: number }
   | { kind: "rare-spec"; resource: number; change: "store" | "unsupported" | "interval"; forMs: number }
   | { kind: "slow-delete"; what: "lease" | "resource" | "leader"; resource: number; forMs: number }
-  /** Resource and Lease are gone, and no watch says so. */
+  /** The FencedResource and Lease are deleted without watch events. */
   | { kind: "unseen-delete"; resource: number; againMs: number }
   | { kind: "bare-leader" }
-  /** Whatever reaches the boundary throws what nobody foresaw. */
+  /** The boundary driver throws an unexpected error. */
   | { kind: "bug"; resource: number; forMs: number }
   /** A replica's own link to the API server is misconfigured for a while. */
   | { kind: "unusable"; index: number; forMs: number }
-  /** A worker ends, and the one after it takes up what it was promised. */
+  /** A worker restarts and resumes its saved grant. */
   | { kind: "resume"; index: number; restartMs: number };
 
 /** What a rogue client may call. */
@@ -177,14 +177,14 @@ export interface Plan {
   resources: ResourcePlan[];
   workers: WorkerPlan[];
   faults: Fault[];
-  /** Everything that went wrong is repaired now. */
+  /** Time at which all faults are healed. */
   healAtMs: number;
-  /** From now on progress is owed; undefined: the run ends before that, and shows safety alone. */
+  /** Time from which progress is required. If undefined, the run checks only safety. */
   calmAtMs: number | undefined;
   endMs: number;
 }
 
-/** A fault as one line, for people. */
+/** Formats a fault as one line. */
 export const describeFault = ({ atMs, kind, ...rest }: Fault): string =>
   `${atMs} ms ${kind} ${Object.entries(rest)
     .map(([key, value]) => `${key}=${typeof value === "object" ? JSON.stringify(value) : String(value)}`)

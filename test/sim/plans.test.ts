@@ -1,4 +1,4 @@
-/** What the seeds do to the world: a fault that no plan had would show nothing. */
+/** Checks that the generated plans actually contain each kind of fault. */
 import { expect, test } from "vitest";
 import type { Fault } from "./plan.ts";
 import { planOf } from "./seed.ts";
@@ -61,17 +61,17 @@ test.each<[string, (fault: Fault) => boolean]>([
   ["the boundary is restarted", of("boundary-restart")],
   ["watches miss what was compacted", of("watches", ({ how }) => how === "compacted")],
   ["watches fall silent", of("watches", ({ how }) => how === "silent")],
-])("in a thousand seeds, often: %s", (_name, happens) => {
+])("at least 5 of 1,000 plans include the fault: %s", (_name, happens) => {
   expect(plans.filter(({ faults }) => faults.some(happens)).length).toBeGreaterThanOrEqual(5);
 });
 
-test("two replicas lead at once", () => {
+test("plans include concurrent leaders", () => {
   const leaders = plans.map(({ replicas }) => replicas.filter(({ leads }) => leads === "always").length);
   expect(leaders.filter((count) => count > 1).length).toBeGreaterThan(100);
 });
 
 test.each([9_559, 16_499, 17_135])(
-  "seed %i takes their past from the boundary or from the Lease, not from both: nobody could heal that",
+  "seed %i avoids the unrecoverable rollback of both the boundary and the Lease",
   (seed) => {
     const { faults } = planOf(seed);
     expect(faults.some(of("boundary-restore"))).toBe(true);

@@ -1,4 +1,4 @@
-/** Writes the history of one run. Every moment is later than the one before, by very little where time stands still. */
+/** Records a run's history. Timestamps increase strictly, even while simulated time does not advance. */
 import { leaseAnnotations } from "../../src/api/names.ts";
 import { leaseKind } from "../../src/kube/kinds.ts";
 import { readLease } from "../../src/kube/leases.ts";
@@ -7,7 +7,7 @@ import type { CommitEvent, HistoryEvent } from "../harness/history-checker/histo
 import type { Commit } from "../../src/dev/memapi/history.ts";
 import type { TrueTime } from "./time.ts";
 
-/** Far below any delay, far above the rounding of a number of milliseconds. */
+/** Much smaller than any delay, but larger than floating-point rounding error. */
 const tick = 1e-6;
 
 export interface Recorder {
@@ -32,7 +32,7 @@ export const makeRecorder = (time: TrueTime): Recorder => {
   };
 };
 
-/** The Lease of a commit as a history tells it; undefined for everything that is no Lease of a resource. */
+/** Converts a commit to a history event. Returns undefined unless the object is a FencedResource's Lease. */
 export const leaseCommit = (
   { revision: version, now, last, resource }: Commit,
   at: number,

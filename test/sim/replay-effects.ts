@@ -1,9 +1,7 @@
 /**
- * One run of the simulation of effects outside again, and all that happened in it:
+ * Replays one seed of the side effect simulation and prints its trace. Exits with 1 on a violation.
  *
  *     node test/sim/replay-effects.ts SEED
- *
- * Exit code 1: something was broken.
  */
 import { simulateEffects } from "./effects.ts";
 

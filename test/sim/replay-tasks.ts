@@ -1,9 +1,7 @@
 /**
- * One run of the simulation of tasks again, and all that happened in it:
+ * Replays one seed of the task simulation and prints its trace. Exits with 1 on a violation.
  *
  *     node test/sim/replay-tasks.ts SEED
- *
- * Exit code 1: something was broken.
  */
 import { simulateTasks } from "./tasks.ts";
 

@@ -1,9 +1,9 @@
 /**
- * One run again, and all that happened in it:
+ * Replays one seed and prints its history. Exits with 1 on a violation.
  *
  *     node test/sim/replay.ts SEED [--skip 0,2]
  *
- * `--skip` leaves out faults, counted from 0. Exit code 1: something was broken.
+ * `--skip` omits faults by zero-based index.
  */
 import { parseArgs } from "node:util";
 import { without } from "./seed-search.ts";

@@ -1,4 +1,4 @@
-/** A world where nothing goes wrong by itself: what a scenario does to it is written in the scenario. */
+/** A simulation without random faults, for tests that inject their own. */
 import { leaseName } from "../../src/api/names.ts";
 import { type HolderId, holderId } from "../../src/core/lease.ts";
 import type { HolderAttempt } from "../../src/holder/holder.ts";
@@ -21,7 +21,7 @@ const resource: ResourcePlan = {
   boundary: "OnGrant",
 };
 
-/** The first replica leads, so that the second writes nothing but what callers ask of it. */
+/** By default the first replica leads, so the second writes only in response to client requests. */
 export const makeScenario = async ({
   seed = 1,
   ...more
@@ -54,7 +54,7 @@ export const makeScenario = async ({
 
   const pass = (ms: number) => time.run(time.now() + ms);
 
-  /** Lets time pass until it is so; how long that took. */
+  /** Advances time until the condition holds, and returns the elapsed milliseconds. */
   const until = async (so: () => boolean, limitMs = 120_000): Promise<number> => {
     const start = time.now();
     while (!so()) {
@@ -64,7 +64,7 @@ export const makeScenario = async ({
     return time.now() - start;
   };
 
-  /** What a promise comes to, time passing meanwhile. */
+  /** Advances time until `work` settles, and returns its result. */
   const settled = async <T>(work: Promise<T>, limitMs?: number): Promise<T> => {
     const state: { value?: T; over: boolean } = { over: false };
     work.then(
@@ -85,7 +85,7 @@ export const makeScenario = async ({
     return { ...made, link, boundaryLink };
   };
 
-  /** Somebody with a right, or on the way to one. */
+  /** Starts a client that acquires and holds the resource. */
   const holder = (name: string, rate = 1, resource = orders) => {
     const made = station(name, rate, resource);
     const attempt = made.random.uuid();
@@ -110,7 +110,7 @@ export const makeScenario = async ({
     };
   };
 
-  /** A call as a replica gets it, network aside. */
+  /** Calls a replica directly, bypassing the network. */
   const call = (index: number, identity: string, verb: string, body: object): Promise<JsonAnswer> => {
     const found = sim.slots[index];
     if (found === undefined) throw new Error("no such replica");

@@ -1,4 +1,4 @@
-/** Scenarios by name, each to its exact outcome, on the shipped code and in controlled time. */
+/** Scripted failure scenarios with exact outcomes, run against production code in simulated time. */
 import { describe, expect, test } from "vitest";
 import type { HolderId } from "../../src/core/lease.ts";
 import { isLong } from "./long.ts";
@@ -8,7 +8,7 @@ import { makeScenario, orders, type Scenario } from "./scenario.ts";
 const duration = 15_000;
 const cut = { cutThere: true, cutBack: true };
 
-/** A holds, B waits for it. */
+/** Sets up holder A and waiter B. */
 const rivals = async (scenario: Scenario) => {
   const a = scenario.holder("a");
   const first = await a.token();
@@ -18,7 +18,7 @@ const rivals = async (scenario: Scenario) => {
   return { a, first, b };
 };
 
-/** The moment of the last version of the Lease that names A. */
+/** Time of the last Lease commit that names `holder`. */
 const lastSeen = ({ recorder }: Scenario, holder: HolderId): number =>
   recorder.history.findLast((event) => event.kind === "commit" && event.lease?.holder === holder)?.kind ===
   "commit"
@@ -29,7 +29,7 @@ const lastSeen = ({ recorder }: Scenario, holder: HolderId): number =>
       )
     : Number.NaN;
 
-describe("a holder that is gone and comes back", () => {
+describe("paused or partitioned holder", () => {
   test.for([
     ["a holder paused beyond its lease writes after the next grant, and is refused", 20_000],
     ["so is one that was paused for a hundred times its lease", 100 * duration],
@@ -53,7 +53,7 @@ describe("a holder that is gone and comes back", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("a holder cut off from the coordinator alone loses by its deadline, and its writes are refused", async () => {
+  test("a holder partitioned from the coordinator loses its lease at the deadline and is fenced", async () => {
     const scenario = await makeScenario();
     const { a, first, b } = await rivals(scenario);
     const heal = a.link.add(cut);
@@ -72,12 +72,12 @@ describe("a holder that is gone and comes back", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("renewals lost before the deadline cost nothing; beyond it the right is lost for good", async () => {
+  test("tolerates lost renewals until the deadline, then loses the lease permanently", async () => {
     for (const cutMs of [4_500, 8_000]) {
       const scenario = await makeScenario();
       const a = scenario.holder("a");
       const token = await a.token();
-      // The first renewal makes the term a whole one.
+      // The first renewal extends the lease to its full duration.
       await scenario.pass(6_000);
       const heal = a.link.add(cut);
       await scenario.pass(cutMs);
@@ -98,7 +98,7 @@ describe("a holder that is gone and comes back", () => {
     expect(a.states).toEqual(["held", "uncertain", "lost"]);
   });
 
-  test("a connection that swallows everything is noticed by the deadline, a lost answer costs nothing", async () => {
+  test("tolerates lost responses and detects a black-holed connection by the deadline", async () => {
     const scenario = await makeScenario();
     const a = scenario.holder("a");
     const token = await a.token();
@@ -121,8 +121,8 @@ describe("a holder that is gone and comes back", () => {
   });
 });
 
-describe("what arrives late", () => {
-  test("renew and release after expiry change nothing, in any order and number", async () => {
+describe("late requests", () => {
+  test("repeated renewals and releases after expiry leave the Lease unchanged", async () => {
     const scenario = await makeScenario();
     const { a, first, b } = await rivals(scenario);
     a.link.add(cut);
@@ -145,7 +145,7 @@ describe("what arrives late", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("a renewal that hangs in a slow store lands after the next grant, and nothing of it is seen", async () => {
+  test("rejects a renewal whose write is delayed until after the next grant", async () => {
     const scenario = await makeScenario();
     const a = scenario.holder("a");
     const first = await a.token();
@@ -180,7 +180,7 @@ describe("what arrives late", () => {
   });
 });
 
-describe("a coordinator that ends in the middle", () => {
+describe("interrupted acquire", () => {
   test.for([
     ["before allocation: nothing is lost", "there", "fencedsequences/status", 0n],
     ["after allocation: a gap", "back", "fencedsequences/status", 1n],
@@ -204,13 +204,13 @@ describe("a coordinator that ends in the middle", () => {
     scenario.reviveReplica(1);
     const token = await b.token();
     expect(token).toBe(first + 1n + gaps);
-    // What was only allocated, or held before, is nobody's.
+    // The preceding token is stale whether it was granted or only allocated.
     expect(await scenario.settled(b.write(b.me, token - 1n))).toBe("stale_fencing_token");
     expect(await scenario.settled(b.write(b.me, token))).toBe("accepted");
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("killed after the answer: the owner stays, and the new process waits a full duration", async () => {
+  test("keeps the holder across a coordinator restart and waits a full lease duration before takeover", async () => {
     const scenario = await makeScenario();
     const a = scenario.holder("a");
     const first = await a.token();
@@ -231,7 +231,7 @@ describe("a coordinator that ends in the middle", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("cancelled by the client before the Lease write: nothing is committed for it", async () => {
+  test("commits no grant if the client cancels before the Lease write", async () => {
     const scenario = await makeScenario({ reserve: 1 });
     const a = scenario.holder("a");
     await a.token();
@@ -261,12 +261,12 @@ describe("a coordinator that ends in the middle", () => {
   });
 });
 
-describe("many at once", () => {
+describe("concurrency", () => {
   test.for([
     [2, isLong ? 1_000 : 60],
     [200, isLong ? 1_000 : 2],
   ] as const)(
-    "%i ask at once, %i rounds: one is granted, the others are told that it is busy",
+    "grants one of %i concurrent acquires and returns busy to the rest, for %i rounds",
     { timeout: isLong ? 7_200_000 : 600_000 },
     async ([contenders, rounds]) => {
       const scenario = await makeScenario();
@@ -297,7 +297,7 @@ describe("many at once", () => {
     },
   );
 
-  test("two replicas rolled under a hundred holders: nobody loses anything", {
+  test("keeps the leases of 100 holders during a rolling restart", {
     timeout: 60_000,
   }, async () => {
     const resources = Array.from({ length: 100 }, (_, index) => `r${index}`);
@@ -328,8 +328,8 @@ describe("many at once", () => {
   });
 });
 
-describe("time and distance", () => {
-  test("clocks that jump change no owner; rate and suspension cause no accepted stale write", async () => {
+describe("clocks and partitions", () => {
+  test("keeps the holder across clock jumps and rejects stale writes after drift or suspension", async () => {
     const scenario = await makeScenario();
     const { a, first, b } = await rivals(scenario);
     for (const ms of [3_600_000, -7_200_000, 3_600_000]) {
@@ -339,7 +339,7 @@ describe("time and distance", () => {
         expect(a.holding.view()).toMatchObject({ state: "held", token: first });
       }
     }
-    // A coordinator whose clock runs twice as fast takes nothing from who renews.
+    // Even at double clock speed, a coordinator does not expire a holder that keeps renewing.
     scenario.slot(0).actor.setRate(2);
     await scenario.pass(20_000);
     expect((await scenario.lease()).holder).toBe(a.me);
@@ -356,12 +356,12 @@ describe("time and distance", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("coordinator and API server apart: no grants, and a full duration of observation before anything expires", async () => {
+  test("grants nothing during an API server outage and waits a full lease duration afterwards", async () => {
     const scenario = await makeScenario();
     const { a, first, b } = await rivals(scenario);
-    // One replica alone: nothing is lost, and it grants nothing.
+    // Partition one replica. The holder keeps its lease through the other.
     const heal = scenario.slot(1).apiLink.add(cut);
-    // It is not ready, so nobody is sent there.
+    // The unready replica receives no traffic.
     const unready = scenario.slot(1).link.add({ refused: true });
     await scenario.pass(60_000);
     expect(scenario.slot(1).process.healthy()).toBe(false);
@@ -372,7 +372,7 @@ describe("time and distance", () => {
     unready();
     await scenario.pass(10_000);
     expect(a.holding.view()).toMatchObject({ state: "held", token: first });
-    // An outage for all, beyond the duration.
+    // All replicas lose the API server for longer than the lease duration.
     const back = scenario.apiLink.add({ refused: true });
     scenario.api.watches.cut();
     await scenario.pass(3 * duration);
@@ -384,7 +384,7 @@ describe("time and distance", () => {
     expect(scenario.time.now() - restored).toBeGreaterThanOrEqual(duration);
     expect(second).toBe(first + 1n);
     expect((await scenario.lease()).transitions).toBe(2);
-    // A watch that falls silent is found by the time since it was last heard.
+    // An idle timeout detects a silent watch.
     scenario.api.watches.silence();
     const since = scenario.api.seen.length;
     await scenario.pass(60_000);
@@ -398,7 +398,7 @@ describe("time and distance", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("a term made shorter under its holder: nobody believes in the longer one once others may follow", async () => {
+  test("the holder stops before takeover when the lease duration is shortened", async () => {
     const scenario = await makeScenario({ durationSeconds: 60 });
     const a = scenario.holder("a");
     await a.token();
@@ -417,7 +417,7 @@ describe("time and distance", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("the answer that tells of the shorter term is lost, and all after it: the same", async () => {
+  test("the holder stops before takeover when responses with the shortened lease duration are lost", async () => {
     const scenario = await makeScenario({ durationSeconds: 60 });
     const a = scenario.holder("a");
     await a.token();
@@ -436,7 +436,7 @@ describe("time and distance", () => {
     expect(scenario.violations()).toEqual([]);
   });
 
-  test("with no heartbeat at all effects keep the order of tokens, and others go on", async () => {
+  test("keeps effects in token order and keeps granting when no renewal arrives", async () => {
     const scenario = await makeScenario({ durationSeconds: 3 });
     const tokens: bigint[] = [];
     const stopped = [];
@@ -446,7 +446,7 @@ describe("time and distance", () => {
       next.link.add({ ...noTrouble, ...cut });
       tokens.push(token);
       expect(await scenario.settled(next.write(next.me, token))).toBe("accepted");
-      // None of those before has stopped.
+      // All previous holders keep writing.
       for (const before of stopped)
         expect(await scenario.settled(before.write(before.me, await before.token()))).toBe(
           "stale_fencing_token",

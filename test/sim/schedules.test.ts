@@ -1,4 +1,4 @@
-/** Calls in any order and overlap, shrunk to the shortest that breaks something. */
+/** Property test over arbitrary call interleavings. Failures shrink to a minimal schedule. */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { isLong } from "./long.ts";
@@ -21,7 +21,7 @@ const command = fc.oneof(
   { weight: 1, arbitrary: fc.record({ call: fc.constant("force" as const), replica }) },
   { weight: 1, arbitrary: fc.record({ call: fc.constant("new attempt" as const), client }) },
   { weight: 1, arbitrary: fc.record({ call: fc.constant("crash" as const), replica }) },
-  // Up to a takeover of who was not heard of.
+  // The longest delay exceeds the lease duration, which allows a takeover.
   {
     weight: 3,
     arbitrary: fc.record({ call: fc.constant("pass" as const), ms: fc.constantFrom(1, 5, 50, 4_000) }),

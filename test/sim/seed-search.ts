@@ -1,23 +1,23 @@
-/** Many seeds, and what to do about one that breaks something. */
+/** Runs seed ranges, and shrinks and reports failures. */
 import { describeFault, type Fault } from "./plan.ts";
 import { type Counts, type Simulated, type SimulateOptions, simulate } from "./simulate.ts";
 
-/** The command that shows a run again, without the faults that it does not need. */
+/** The command that replays a seed without the skipped faults. */
 const replayCommand = (seed: number, skip: readonly number[]): string =>
   `node test/sim/replay.ts ${seed}${skip.length > 0 ? ` --skip ${skip.join(",")}` : ""}`;
 
-/** All faults but those at these places. */
+/** Removes the faults at the given indexes. */
 export const without = (schedule: readonly Fault[], skip: ReadonlySet<number>): Fault[] =>
   schedule.filter((_, index) => !skip.has(index));
 
-/** Leaves out whatever can be left out with the same invariant broken. `place`: as in that run. */
+/** Returns the indexes of faults that are not needed to reproduce the violation. `place` must match the original run. */
 export const shrink = async (
   { seed, schedule, violations }: Simulated,
   place?: SimulateOptions["place"],
 ): Promise<number[]> => {
   const broken = violations[0]?.invariant;
   const skip = new Set<number>();
-  // What one of them needed may go once others are gone.
+  // Repeat, because removing one fault can make another unnecessary.
   for (let before = -1; before < skip.size; ) {
     before = skip.size;
     for (const index of schedule.keys()) {
@@ -30,7 +30,7 @@ export const shrink = async (
   return [...skip].toSorted((a, b) => a - b);
 };
 
-/** What broke, and how to see it again, in a few lines. */
+/** Formats the first violation, its faults and the replay command. */
 export const report = ({ seed, violations, schedule }: Simulated, skip: readonly number[]): string => {
   const { invariant, resource, message, at } = violations[0] ?? {};
   return [
@@ -59,7 +59,7 @@ const add = (a: Counts, b: Counts): Counts => ({
   virtualMs: a.virtualMs + b.virtualMs,
 });
 
-/** Seeds `first` to `last`. Throws at the first that breaks something, with its report. */
+/** Runs seeds `first` to `last`. Throws a report at the first violation. */
 export const searchSeeds = async (first: number, last: number): Promise<SeedSearch> => {
   const started = performance.now();
   let totals: Counts | undefined;
@@ -72,6 +72,6 @@ export const searchSeeds = async (first: number, last: number): Promise<SeedSear
   return { seeds: last - first + 1, seconds: (performance.now() - started) / 1000, totals };
 };
 
-/** One line for people. */
+/** Summarizes a search in one line. */
 export const describeSearch = ({ seeds, seconds, totals }: SeedSearch): string =>
   `${seeds} seeds, nothing broken: ${(seeds / seconds).toFixed(1)} seeds/s, ${(totals.virtualMs / 3_600_000).toFixed(1)} virtual hours, ${totals.operations} operations, ${totals.granted} grants, ${totals.staleRefused} stale effects refused`;

@@ -1,22 +1,22 @@
-/** The plan of a seed. */
+/** Derives a simulation plan from a seed. */
 import { makeDice } from "./dice.ts";
 import { clusteredPlanOf } from "./faults/clustered.ts";
 import type { Fault, Plan, ResourcePlan, WorkerPlan } from "./plan.ts";
 import { rareFaultOf } from "./faults/rare.ts";
 import { type Cast, faultKinds, faultOf, quickTurnOf, turnOf } from "./faults/common.ts";
 
-/** The boundary that knows better is left for one that knows nothing. */
+/** Whether the fault switches to a boundary that lacks the current high-water mark. */
 const isMove = (fault: Fault): boolean => fault.kind === "move" || ("also" in fault && fault.also === "move");
-/** The Lease forgets what it granted: only its boundary can tell, so that the two together cannot be repaired. */
+/** Whether the fault loses token state in the cluster. Recovery then depends on the boundary's high-water mark. */
 const isForgetting = (fault: Fault): boolean =>
   fault.kind === "etcd-restore" ||
   (fault.kind === "edit-lease" && fault.how === "lower") ||
   (fault.kind === "sequence" && (fault.how === "gone" || fault.how === "lower"));
 
-/** The boundary's past is lost, and with it a mark that no grant led to. */
+/** Whether the fault rolls back the boundary, including any externally raised high-water mark. */
 const isRewind = (fault: Fault): boolean => fault.kind === "boundary-restore";
 
-/** The plan of a seed. */
+/** Even seeds use clustered faults; odd seeds draw from all kinds. */
 export const planOf = (seed: number): Plan => {
   const dice = makeDice(seed);
   if (seed % 2 === 0) return clusteredPlanOf(seed, seed / 2, dice);
@@ -76,7 +76,7 @@ export const planOf = (seed: number): Plan => {
     .filter((fault, _, all) => !(isMove(fault) && all.some(isForgetting)))
     .filter(({ kind }, _, all) => !(kind === "mark" && all.some(isRewind)));
   const healAtMs = untilMs + 5_000;
-  // By then the last back-off has passed, the last dead watch is noticed, and the last look at a boundary is due.
+  // 75 s covers the longest backoff, the detection of a silent watch and the next boundary check.
   const repairable = faults.every(({ kind }) => kind !== "exhaust");
   const calmAtMs = dice.chance(0.25) && repairable ? healAtMs + 75_000 : undefined;
   const endMs = calmAtMs === undefined ? healAtMs + 5_000 : calmAtMs + 25_000;

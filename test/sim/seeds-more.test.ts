@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { isLong } from "./long.ts";
 import { describeSearch, searchSeeds } from "./seed-search.ts";
 
-test("no further seed breaks an invariant", { timeout: isLong ? 7_200_000 : 600_000 }, async () => {
+test("invariants hold for the second seed range", { timeout: isLong ? 7_200_000 : 600_000 }, async () => {
   const found = await searchSeeds(isLong ? 10_001 : 301, isLong ? 20_000 : 600);
   console.log(describeSearch(found));
   expect(found.totals.staleRefused).toBeGreaterThan(500);

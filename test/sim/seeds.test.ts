@@ -11,21 +11,21 @@ import type { Fault } from "./plan.ts";
 import { takesAll } from "./baselines.ts";
 import { simulate } from "./simulate.ts";
 
-test("no seed breaks an invariant", {
+test("invariants hold for the first seed range", {
   timeout: isLong ? 7_200_000 : 600_000,
 }, async () => {
   const found = await searchSeeds(1, isLong ? 10_000 : 300);
   console.log(describeSearch(found));
-  // A searchSeeds in which nothing stale was tried, and nobody took over, would show nothing.
+  // The search is meaningful only if it exercised stale writes and takeovers.
   expect(found.totals.staleRefused).toBeGreaterThan(500);
   expect(found.totals.takeovers).toBeGreaterThan(2_000);
 });
 
-test("the same seed is the same run, to the last message", async () => {
+test("produces an identical trace for the same seed", async () => {
   const [once, twice] = [await simulate({ seed: 7 }), await simulate({ seed: 7 })];
   expect(twice.traceHash).toBe(once.traceHash);
   expect((await simulate({ seed: 8 })).traceHash).not.toBe(once.traceHash);
-  // Nor does the machine matter: another process, in another place.
+  // The trace must not depend on the process, time zone or locale.
   const { stdout } = await promisify(execFile)("node", [join(import.meta.dirname, "replay.ts"), "7"], {
     env: { ...process.env, TZ: "Pacific/Auckland", LANG: "tr_TR.UTF-8" },
     maxBuffer: 2 ** 28,
@@ -33,8 +33,8 @@ test("the same seed is the same run, to the last message", async () => {
   expect(stdout).toContain(`trace ${once.traceHash}`);
 });
 
-test("a seed that breaks something is reported with a command that shows it again, without what it does not need", async () => {
-  // Where tokens are not compared something stale gets in, and of all that goes wrong in this run a part is enough.
+test("reports a failing seed with a replay command that omits unnecessary faults", async () => {
+  // A boundary that ignores tokens accepts a stale write, which needs only some of this seed's faults.
   const run = await simulate({ seed: 93, place: takesAll });
   const skip = await shrink(run, takesAll);
   const needed = without(run.schedule, new Set(skip));
@@ -50,7 +50,7 @@ test("a seed that breaks something is reported with a command that shows it agai
   expect(lines.at(-1)).toBe(`node test/sim/replay.ts 93 --skip ${skip.join(",")}`);
 });
 
-test("a run that is over leaves nothing in memory: there are ten thousand after it", {
+test("a finished run can be garbage collected", {
   timeout: 120_000,
 }, async () => {
   const left: WeakRef<object>[] = [];

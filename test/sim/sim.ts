@@ -1,4 +1,4 @@
-/** The world of one run: API server, boundaries, replicas and workers, and the levers that faults pull. */
+/** The simulated system: API server, boundaries, replicas, workers and fault injection hooks. */
 import type { FencedResource } from "../../src/api/fenced-resource.ts";
 import { apiVersion, leaseName, systemNamespace } from "../../src/api/names.ts";
 import type { Boundaries } from "../../src/boundary/access.ts";
@@ -25,13 +25,12 @@ const issuer = "this-cluster";
 export const namespace = "shop";
 
 /**
- * What waits for the next write of one process, before it is served (`there`) or before it is answered (`back`), for the
- * answer to its next `read`, for its next grant told to a boundary (`advance`, `advanced`), or for the next one that it
- * opens (`reopen`). Whatever it waits for itself, holds that message.
+ * Intercepts a replica's next API write before it is applied (`there`) or returned (`back`), its next `read` response,
+ * or its next boundary call (`advance`, `advanced`, `reopen`). The message is held until `action` resolves.
  */
 export interface Hook {
   when: Trigger["when"];
-  /** Undefined: any will do. */
+  /** Undefined matches any resource. */
   resource?: string;
   only?: (request: HttpRequest) => boolean;
   action: () => void | Promise<void>;
@@ -52,14 +51,14 @@ export interface ReplicaSlot extends Replica {
 
 export type Sim = Awaited<ReturnType<typeof makeSim>>;
 
-/** One protected thing, and where its effects go. */
+/** A simulated FencedResource and its boundaries. */
 export interface SimResource {
   plan: ResourcePlan;
   key: `${string}/${string}`;
-  /** All boundaries that it ever had; the last one is the present one. */
+  /** Every boundary used so far. The last one is current. */
   boundaries: DurableBoundary[];
   link: Link;
-  /** Whoever wants to reach its boundary meets an error that nobody foresaw. */
+  /** Makes the boundary driver throw an unexpected error. */
   bug: boolean;
   spec: {
     suspend: boolean;
@@ -72,7 +71,7 @@ export interface SimResource {
   };
 }
 
-/** What people wrote into the FencedResource. */
+/** Builds the FencedResource spec. */
 const specOf = ({ plan, boundaries, spec }: SimResource) => ({
   suspend: spec.suspend,
   lease: {
@@ -95,7 +94,7 @@ const specOf = ({ plan, boundaries, spec }: SimResource) => ({
         },
 });
 
-/** `place`: what stands where effects become durable. */
+/** `place` creates the boundaries. */
 export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = makeDurableBoundary) => {
   const time = makeTrueTime();
   const random = makeFakeRandom(plan.seed);
@@ -110,7 +109,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
       const event = leaseCommit(
         commit,
         recorder.stamp(),
-        // A hash that was made for another uid, as of a copy put back, binds it to nothing.
+        // A hash computed for another UID, as in a restored copy, binds the Lease to no boundary.
         (uid, hash) => boundaryNames.get(`${uid} ${hash}`),
       );
       if (event !== undefined) recorder.note(event);
@@ -130,7 +129,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
     const onGrant = of.boundary === "OnGrant";
     nameBoundary(resource, place({ name, resource: key, onGrant }, { time, recorder }));
   };
-  /** The one before the present one. */
+  /** Switches back to the previous boundary. */
   const nameAgain = (resource: SimResource) => {
     const [earlier] = resource.boundaries.splice(-2, 1);
     if (earlier !== undefined) nameBoundary(resource, earlier);
@@ -151,7 +150,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
     return resource;
   });
 
-  /** Makes it, or makes it say what it should. */
+  /** Creates or updates the FencedResource. */
   const apply = async (resource: SimResource) => {
     const ref = { namespace, name: resource.plan.name };
     const draft = {
@@ -200,7 +199,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
       async find(resource, leaseUid, signal) {
         const found = await known.find(resource, leaseUid, signal);
         const name = /"name":"([^"]+)"\}\]/.exec(resource.boundary.text)?.[1];
-        // What a hash stands for is what it was first made of.
+        // A hash always maps to the first boundary that produced it.
         const bound = found.kind === "ready" ? `${leaseUid} ${found.hash}` : "";
         if (name !== undefined && !boundaryNames.has(bound)) boundaryNames.set(bound, name);
         return found;
@@ -208,7 +207,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
     };
   };
 
-  /** As the shipped driver does: what can be seen of each boundary, every second. */
+  /** Polls each boundary every second, like the production driver. */
   const watchFor =
     (actor: Actor): NonNullable<ProcessOptions["watch"]> =>
     async (changed, signal) => {
@@ -254,7 +253,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
         slot.hooks.delete(hook);
         await hook.action();
       }
-      // What a dead process had sent, and nobody has served yet, may as well never have come.
+      // Drop the pending requests of a killed process.
       if (actor.dead()) await actor.gate();
     };
     const inner = api.transport({ name });
@@ -325,7 +324,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
   for (const resource of resources) await apply(resource);
   for (const index of plan.replicas.keys()) slots.push(startReplica(index));
 
-  /** Those who are on their way out, and still serve. */
+  /** Terminating replicas that still serve requests. */
   const leaving = new Set<ReplicaSlot>();
   const replicas = () => [...slots, ...leaving];
   const boundaryOf = (key: string) => {
@@ -354,7 +353,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
   );
   const operatorClient = makeCoordinatorClient({ http: operatorHttp, clock: operator.clock });
 
-  /** Whoever calls and is no worker. */
+  /** The process for clients other than workers. */
   const stranger = makeActor(time, { name: "stranger" });
 
   return {
@@ -382,12 +381,12 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
     reviveReplica,
     replicas,
 
-    /** For when all is over. Node keeps whoever waits for one of several signals, and all that he knows, until one comes. */
+    /** Call after the run. Node retains listeners on combined abort signals, and their closures, until one aborts. */
     dismiss() {
       for (const coordinator of coordinators) coordinator.drain();
     },
 
-    /** A new process beside the old one, which ends as on SIGTERM. */
+    /** Starts a replacement replica and shuts the old one down gracefully. */
     roll(index: number) {
       const old = slots[index];
       if (old === undefined || old.actor.dead()) return;
@@ -402,11 +401,11 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
 
     disrupted,
 
-    /** The operator takes it away. */
+    /** Force-releases the resource as an operator. */
     force: (resource: SimResource | undefined) =>
       resource === undefined ? undefined : operatorClient.force(resource.key, "as planned", 10_000),
 
-    /** The namespace and all that people had put into it. */
+    /** Recreates the namespace and its FencedResources. */
     async again() {
       await admin.create(namespaceKind, { metadata: { name: namespace } });
       for (const resource of resources) await apply(resource);

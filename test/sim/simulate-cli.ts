@@ -1,9 +1,9 @@
 /**
- * Seeds one after the other until a violation, outside of any test runner:
+ * Runs seeds until the first violation, without a test runner:
  *
  *     node test/sim/simulate-cli.ts --seeds 1..500
  *
- * Exit code 0: nothing was broken; 1: a line names seed and invariant; 2: usage.
+ * Exit codes: 0 for no violation, 1 for a violation (printed with its seed), 2 for a usage error.
  */
 import { parseArgs } from "node:util";
 import { describeSearch, searchSeeds } from "./seed-search.ts";

@@ -1,4 +1,4 @@
-/** One seed, one run: the plan carried out, the history judged. */
+/** Executes one seed's plan and checks the resulting history. */
 import { createHash } from "node:crypto";
 import { checkHistory } from "../harness/history-checker/check.ts";
 import { ofKind, type HistoryEvent, type Violation } from "../harness/history-checker/history.ts";
@@ -10,9 +10,9 @@ import { makeSim, type Sim } from "./sim.ts";
 
 export interface SimulateOptions {
   seed: number;
-  /** Instead of those that the seed leads to. */
+  /** Overrides the seed's fault schedule. */
   faults?: readonly Fault[];
-  /** Instead of a place that compares tokens. */
+  /** Overrides the boundary implementation. */
   place?: typeof makeDurableBoundary | undefined;
 }
 
@@ -25,7 +25,7 @@ export interface Counts {
   forced: number;
   takeovers: number;
   accepted: number;
-  /** Effects under a token that was not the newest any more, and what became of them: refused, all of them. */
+  /** Effects that the boundary rejected, typically for a stale token. */
   staleRefused: number;
   requests: number;
   virtualMs: number;
@@ -33,7 +33,7 @@ export interface Counts {
 
 export interface Simulated {
   seed: number;
-  /** Of everything that happened, in order. */
+  /** Hash of the ordered history. */
   traceHash: string;
   violations: Violation[];
   counts: Counts;
@@ -63,7 +63,7 @@ const countsOf = (history: readonly HistoryEvent[], sim: Sim): Counts => {
   };
 };
 
-/** Somebody who wants each resource once everything is repaired. */
+/** A worker that acquires the resource after all faults are healed. */
 const probe = (resource: number): Plan["workers"][number] => ({
   resource,
   startMs: 0,
@@ -77,10 +77,10 @@ const probe = (resource: number): Plan["workers"][number] => ({
   })),
 });
 
-/** Beyond the duration: answers, the jitter of those who meet, and an advance that waits for a transaction to end. */
+/** Allowance beyond the lease duration for latency, contention jitter and an advance blocked by a transaction. */
 const slackMs = 1_000 + evictMs + 1_000;
 
-/** Lets all that was repaired settle; then somebody wants each resource, and must get it. */
+/** Waits for recovery, then starts one worker per resource and requires progress. */
 const calm = async ({ plan, time, recorder, resources, addWorker }: Sim, start: number): Promise<void> => {
   await time.run(start);
   for (const [index, { plan: of, key, spec }] of resources.entries()) {
@@ -108,7 +108,7 @@ export const runFaults = async (sim: Sim, schedule: readonly Fault[]): Promise<v
     );
   await time.run(plan.healAtMs);
   for (const heal of heals) heal();
-  // What people had corrected, a restore may have brought back: they correct it again.
+  // A restore may have brought back an invalid spec, so reapply the correct one.
   const happened = new Set(schedule.map(({ kind }) => kind));
   if (happened.has("rare-spec") && happened.has("etcd-restore"))
     for (const resource of sim.resources) void sim.apply(resource);
@@ -124,7 +124,7 @@ export const simulate = async ({ seed, faults, place }: SimulateOptions): Promis
   await runFaults(sim, schedule);
   if (plan.calmAtMs !== undefined) await calm(sim, plan.calmAtMs);
   await time.run(plan.endMs);
-  // What happens from now on is no part of it.
+  // Copy the history to exclude changes made during shutdown.
   const history = recorder.history.map((event) => ({ ...event }));
   sim.dismiss();
   const hash = createHash("sha256");

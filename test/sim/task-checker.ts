@@ -1,9 +1,9 @@
-/** What must hold for every write of a task's status, whoever made it. docs/development/mutants.md names the invariants. */
+/** Invariants for every task status write. They are defined in docs/development/mutants.md. */
 import { isDeepStrictEqual } from "node:util";
 import { hasEnded, isWorking, type Task, type TaskAttempt } from "../../src/core/task.ts";
 import { type Deeds, stepsEach } from "./task-pods.ts";
 
-/** All of a task but what an attempt that does not count may still change: its own record, and how much was refused. */
+/** Omits the fields that a superseded attempt may change: its own record and the rejection count. */
 const withoutOwn = (task: Task, token: bigint) => ({
   ...task,
   refusals: 0,
@@ -12,7 +12,7 @@ const withoutOwn = (task: Task, token: bigint) => ({
 
 const endOf = ({ id, held, end }: TaskAttempt): string => `${id} ${held?.token} ${end?.outcome}`;
 
-/** What is wrong with a change of a task. `by`: the token under which somebody said what led to it. */
+/** Returns the violations in a task update. `by` is the token of the request that caused it. */
 export const judgeTask = (before: Task, after: Task, deeds: Deeds, by: bigint | undefined): string[] => {
   const wrong: string[] = [];
   const must = (holds: boolean, what: string) => void (holds || wrong.push(what));

@@ -1,6 +1,6 @@
 /**
- * What makes attempts at tasks in a cluster: controller of Jobs, kubelets, agents and apps. An app does the steps of its
- * task one after the other, under its token, and keeps a checkpoint after each.
+ * Simulates the Job controller, kubelets, agents and applications that run task attempts. An application runs its steps
+ * in order under its token and saves a checkpoint after each.
  */
 import { agentContainer, gateContainer, lostExitCode } from "../../src/api/agent-config.ts";
 import { injectLabel, podAnnotations } from "../../src/api/injection.ts";
@@ -24,11 +24,11 @@ import { type Actor, makeActor, type TrueTime } from "./time.ts";
 const namespace = "shop";
 export const stepsEach = 4;
 
-/** What the apps of one task did, whatever anybody says of it. */
+/** Ground truth about a task's execution, independent of its recorded status. */
 export interface Deeds {
   /** Steps that are done. */
   steps: Set<number>;
-  /** How the app under each token ended by itself. */
+  /** The application's actual outcome under each token, if it finished on its own. */
   ends: Map<bigint, "Succeeded" | "Failed">;
 }
 
@@ -65,15 +65,15 @@ export interface PodsDeps {
   network: Network;
   recorder: Recorder;
   replicas: () => Replica[];
-  /** The API server, as the cluster's own parts reach it. */
+  /** API client for the simulated Kubernetes components. */
   admin: KubeClient;
   deeds: (task: string) => Deeds;
   workload: (task: string) => Workload;
   effects: UnknownEffects;
-  /** False once it is calm. */
+  /** Randomly decides whether to inject a fault. Always false after faults stop. */
   unlucky: (share: number) => boolean;
   note: (what: string) => void;
-  /** How pods fared. */
+  /** Number of pods per injected fault. */
   fared: Map<Fate, number>;
 }
 
@@ -96,21 +96,21 @@ const initialized = [running(agentContainer), ended(gateContainer, 0), ended("mi
 
 export const makePods = (deps: PodsDeps) => {
   const { time, dice, network, recorder, replicas, admin, deeds, unlucky, note, fared } = deps;
-  /** The highest token that each resource knows, where the work is done. */
+  /** High-water mark of each resource. */
   const marks = new Map<string, bigint>();
-  /** Ends the pods of a Job that is over its time. */
+  /** Per Job, a function that terminates its pods when its deadline is exceeded. */
   const stops = new Map<string, () => void>();
   const random = makeFakeRandom(dice.int(0, 1_000_000));
   let started = 0;
 
-  /** What the controller of Jobs makes of the end of a pod. */
+  /** Updates the Job status after its pod ends, like the Job controller. */
   const finish = async (job: string, isDone: boolean, reason?: string): Promise<void> => {
     await time.sleep(dice.int(10, 2_000));
     const status = isDone
       ? { succeeded: 1, conditions: [{ type: "Complete", status: "True" }] }
       : { conditions: [{ type: "Failed", status: "True", reason }] };
     await admin.patch(jobKind, { namespace, name: job }, { status });
-    // Somebody tidies up by hand.
+    // An administrator deletes the finished Job.
     if (unlucky(0.1)) await admin.remove(jobKind, { namespace, name: job }, {});
   };
 
@@ -183,7 +183,7 @@ export const makePods = (deps: PodsDeps) => {
       });
       await finish(job, code === 0);
     };
-    /** Nobody hears of it again. */
+    /** Removes the pod without reporting a final status. */
     const vanish = async (afterMs: number, reason?: string): Promise<void> => {
       state.isOver = true;
       actor.kill();
@@ -191,7 +191,7 @@ export const makePods = (deps: PodsDeps) => {
       await admin.remove(podKind, ref, {});
       if (!state.isSeen) await finish(job, false, reason);
     };
-    /** By Kueue, which lets its Job go on later. */
+    /** Simulates Kueue preemption: suspends the Job and resumes it later. */
     const preempt = async (): Promise<void> => {
       if (state.isOver) return;
       state.isOver = true;
@@ -257,7 +257,7 @@ export const makePods = (deps: PodsDeps) => {
       return exit("app", 1);
     }
 
-    /** It goes on whatever becomes of its right, and says so. */
+    /** Whether the application ignores lease loss and still reports its outcome. */
     const isDeaf = unlucky(0.5);
     const fails = fate === "fails" ? dice.int(0, stepsEach) : Infinity;
     const say = (outcome: "Succeeded" | "Failed") =>
@@ -272,7 +272,7 @@ export const makePods = (deps: PodsDeps) => {
         if (dice.chance(0.3)) await say("Failed");
         return exit("app", 1);
       }
-      // What is refused there was not done; some do not care, and say that all is well.
+      // The boundary rejected this step. Some applications ignore that and report success.
       if (isStale()) {
         if (isDeaf) await say("Succeeded");
         return exit("app", isDeaf ? 0 : 1);
@@ -284,20 +284,20 @@ export const makePods = (deps: PodsDeps) => {
     await actor.gate();
     if (over()) return exit("app", 137);
     did.ends.set(token, "Succeeded");
-    // It says so itself, or its exit code does.
+    // Success is reported explicitly or only through the exit code.
     if (isDeaf || unlucky(0.3)) await say("Succeeded");
     return exit("app", 0);
   };
 
   return {
-    /** A Job was made, or changed. */
+    /** Handles a Job creation or update. */
     changed({ metadata, spec, status }: JobObject, before: JobObject | undefined, resource: string): void {
       const task = metadata.labels?.[taskLabel] ?? "";
       if (spec.activeDeadlineSeconds === 1 && before?.spec.activeDeadlineSeconds !== 1)
         return stops.get(metadata.name)?.();
       const wasReady = before !== undefined && before.spec.suspend !== true;
       if (spec.suspend === true) {
-        // Its queue lets it in.
+        // The queue eventually admits a Job that was created suspended.
         if (before === undefined)
           time.at(
             time.now() + dice.int(1_000, 20_000),
@@ -306,7 +306,7 @@ export const makePods = (deps: PodsDeps) => {
         return;
       }
       if (wasReady || status?.conditions !== undefined) return;
-      // Two pods may start all the same.
+      // Kubernetes can start two pods for a single-pod Job.
       for (let pods = unlucky(0.05) ? 2 : 1; pods > 0; pods -= 1)
         time.at(time.now() + dice.int(10, 1_000), () => void startPod(metadata.name, task, resource));
     },

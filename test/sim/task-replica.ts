@@ -1,4 +1,4 @@
-/** A replica as src/server/serve.ts puts it together, as far as tasks need it: coordinator, routes and a controller that leads. */
+/** The parts of src/server/serve.ts that tasks need: coordinator, routes and a leading task controller. */
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { makeBoundaries } from "../../src/boundary/registry.ts";
 import { watchHolderPods } from "../../src/controller/resource/holder-pods.ts";
@@ -18,7 +18,7 @@ import type { Link, Network } from "./network.ts";
 import { makeActor, type TrueTime } from "./time.ts";
 import { makeSimTransport } from "./transports.ts";
 
-/** The shipped routes, called as the server would call them, for a caller of this identity. */
+/** Invokes the production route handlers directly with a given caller identity. */
 const makeRoutes = (deps: Omit<TaskApiDeps, "auth" | "namespaces">) => {
   const handlers = new Map<string, (request: object) => Promise<unknown>>();
   const add = (path: string, ...handler: unknown[]) =>
@@ -53,7 +53,7 @@ interface TaskReplicaDeps {
   dice: Dice;
   network: Network;
   api: MemApi;
-  /** Under which token something is being said, to whoever carries it out. */
+  /** Token of the request being handled. */
   speaking: AsyncLocalStorage<bigint>;
   activity: TaskResources["activity"];
 }

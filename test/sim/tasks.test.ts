@@ -3,7 +3,7 @@ import { isLong } from "./long.ts";
 import { type Fate, fates } from "./task-pods.ts";
 import { simulateTasks, type TaskCounts } from "./tasks.ts";
 
-test("one attempt at a time counts, its end is what happened, and no task goes on by itself", {
+test("tasks have one current attempt, record true outcomes and never restart on their own", {
   timeout: isLong ? 3_600_000 : 300_000,
 }, async () => {
   const started = performance.now();
@@ -26,13 +26,13 @@ test("one attempt at a time counts, its end is what happened, and no task goes o
   console.log(
     `${seeds} seeds, nothing broken: ${tasks} tasks in ${seconds} s, ${attempts} attempts, ${moved} of them moved and ${failed} failed, ${refusals} late words refused, ${needsReconciliation} times somebody had to look, ${decided} decisions`,
   );
-  // A run in which little went wrong would show little.
+  // Ensure that the run exercised enough failures to be meaningful.
   for (const count of [moved, failed, refusals, decided, needsReconciliation])
     expect(count).toBeGreaterThan(seeds / 10);
   for (const fate of fates) expect(fared.get(fate)).toBeGreaterThan(seeds / 2);
 });
 
-test("the same seed is the same run, to the last word", async () => {
+test("produces an identical trace for the same seed", async () => {
   const runs: string[][] = [];
   for (const seed of [7, 7, 8]) {
     const lines: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Tasks under faults, by one seed: two controllers that both lead, two coordinators, an operator, and pods of every fate
- * (see task-pods.ts). Every write of a task's status is judged as it is committed, by what its attempts really did.
+ * Seeded task simulation with two concurrently leading controllers, two coordinators, an operator and failing pods (see
+ * task-pods.ts). Each committed status write is checked against what the attempts actually did.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { isDeepStrictEqual } from "node:util";
@@ -28,7 +28,7 @@ const namespace = "shop";
 const maxAttempts = 2;
 const minuteMs = 60_000;
 const lease = { durationSeconds: 6, renewIntervalSeconds: 2 };
-/** For so long things go wrong, each of them for so long at most. */
+/** Duration of fault injection, and maximum duration of one fault. */
 const chaosMs = 90_000;
 const mishapMost = 15_000;
 
@@ -41,7 +41,7 @@ interface TaskViolation {
 export interface TaskCounts {
   tasks: number;
   attempts: number;
-  /** Words of attempts that did not count any more. */
+  /** Rejected updates from superseded attempts. */
   refusals: number;
   moved: number;
   failed: number;
@@ -76,7 +76,7 @@ export const simulateTasks = async (
     needsReconciliation: 0,
   };
   const say = (what: string) => note(time.now(), what);
-  /** Under which token something is being said, to whoever carries it out. */
+  /** Token of the request being handled. */
   const speaking = new AsyncLocalStorage<bigint>();
   const deeds = new Map<string, Deeds>();
   const deedsOf = (task: string): Deeds => {
@@ -84,7 +84,7 @@ export const simulateTasks = async (
     deeds.set(task, known);
     return known;
   };
-  /** Failures on record since a task was last begun anew. */
+  /** Failures recorded since each task was last restarted. */
   const failures = new Map<string, number>();
   const resources = new Map<string, string>();
   const workloads = new Map<string, Workload>();

@@ -1,10 +1,10 @@
-/** True time, which only the simulation sees, and the clocks of processes, which run, jump and stop by themselves. */
+/** Global simulated time, and per-process clocks that can drift and jump independently. */
 import { monoTime, wallTime, type MonoTime } from "../../src/core/time.ts";
 import { type Clock, sleepBy } from "../../src/runtime/clock.ts";
 
 /**
- * Lets all promises that are settled have their consequences. A tick comes only when there are none left, and costs a
- * fraction of a turn of the event loop, of which a run takes thousands.
+ * Drains the microtask queue. nextTick runs only once the queue is empty, and is much cheaper than an event loop
+ * iteration, which matters because a run does this thousands of times.
  */
 const settle = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
@@ -17,10 +17,10 @@ interface Due {
 export interface TrueTime {
   /** Milliseconds since the beginning. */
   now(): number;
-  /** Returns what cancels it. */
+  /** Schedules `fire` and returns a cancel function. */
   at(ms: number, fire: () => void): () => void;
   sleep(ms: number): Promise<void>;
-  /** Lets everything happen until `ms`, one thing after the other. */
+  /** Fires timers in order up to `until`. */
   run(until: number): Promise<void>;
 }
 
@@ -60,7 +60,7 @@ const makeDues = () => {
   };
 };
 
-/** More timers than this at one moment are a loop. */
+/** More timers than this at one instant indicate a busy loop. */
 const stillMost = 20_000;
 
 export const makeTrueTime = (): TrueTime => {
@@ -101,7 +101,7 @@ export const makeTrueTime = (): TrueTime => {
 /** 2026-01-01T00:00:00Z, in milliseconds. */
 const epochMs = 1_767_225_600_000;
 
-/** A clock for what is no process of ours: it shows true time. */
+/** A drift-free clock for components outside Fenceline. */
 export const trueClock = (time: TrueTime): Clock => {
   const timer = (ms: number, fire: () => void) => time.at(time.now() + ms, fire);
   return {
@@ -112,18 +112,18 @@ export const trueClock = (time: TrueTime): Clock => {
   };
 };
 
-/** One process, as far as the machine below it goes. */
+/** A simulated OS process with its own clock. */
 export interface Actor {
   readonly name: string;
   readonly clock: Clock;
-  /** Resolves when something from outside may reach it: at once, when it goes on, or never again. */
+  /** Resolves when the process can receive input: immediately if running, on resume if paused, never if killed. */
   gate(): Promise<void>;
   dead(): boolean;
   paused(): boolean;
-  /** As SIGSTOP: time goes by, timers are late, answers wait. */
+  /** Simulates SIGSTOP: the clock keeps running, but timers and responses are deferred. */
   pause(): void;
   resume(): void;
-  /** As SIGKILL: whatever it waits for never comes. */
+  /** Simulates SIGKILL: pending waits never resolve. */
   kill(): void;
   /** Its wall clock jumps; its monotonic clock does not. */
   jump(ms: number): void;
@@ -137,10 +137,10 @@ interface Armed {
   cancel: () => void;
 }
 
-/** A timer is never early by its own clock, however its numbers are rounded. */
+/** Keeps rounding errors from firing a timer early. */
 const grain = 1e-6;
 
-/** Each wait has one of its own: a promise that never settles keeps whoever waits for it. */
+/** Returns a new pending promise each time, because a shared one would retain all its waiters. */
 export const never = (): Promise<never> => new Promise(() => {});
 
 export const makeActor = (

@@ -1,4 +1,4 @@
-/** How a process reaches the API server and boundaries: shipped code on one side, a network with faults between. */
+/** Connects production code to the API server and boundaries through the simulated network. */
 import type { Boundary } from "../../src/boundary/port.ts";
 import { TransportError } from "../../src/kube/errors.ts";
 import type { HttpRequest, Transport } from "../../src/kube/types.ts";
@@ -7,7 +7,7 @@ import type { DurableBoundary } from "./boundary.ts";
 import { Broken, type Network, type Link } from "./network.ts";
 import type { Actor, TrueTime } from "./time.ts";
 
-/** What `work` comes to; what `late` makes where it takes too long by the actor's clock, or `signal` is aborted. */
+/** Awaits `work`. Throws the error from `late` after `ms` on the actor's clock, or if `signal` aborts. */
 export const limited = async <T>(
   actor: Actor,
   ms: number,
@@ -40,10 +40,10 @@ export interface LinkDeps {
 
 const lost = () => new TransportError(true, "unreachable", "no answer in time");
 
-/** After this a request without an answer is given up by its sender, as the shipped transport does. */
+/** Request timeout, as in the production transport. */
 const requestMs = 10_000;
 
-/** `linksOf`: what a request goes through, all of which can be in trouble. */
+/** `linksOf` returns the links that a request traverses. */
 export const makeSimTransport = (
   { time, network, actor }: LinkDeps,
   inner: Transport,
@@ -80,7 +80,7 @@ export const makeSimTransport = (
       let deaf = false;
       let arrives = 0;
       let last = Promise.resolve();
-      /** In order; a cut connection does not say so. */
+      /** Delivers watch events in order. A partition drops them silently. */
       const deliver = (act: () => void) => {
         arrives = Math.max(arrives, time.now() + network.delayMs(links));
         time.at(arrives, () => {
@@ -103,10 +103,10 @@ export const makeSimTransport = (
   };
 };
 
-/** What shipped drivers give an advance, and then some. */
+/** Timeout for boundary calls, with a margin over the production drivers' advance timeout. */
 const advanceMs = 5_000;
 
-/** A boundary as one process reaches it. */
+/** Wraps a boundary in one process's network links. */
 export const boundaryThrough = (
   { network, actor }: LinkDeps,
   links: readonly Link[],

@@ -1,4 +1,4 @@
-/** Those who use a resource: the shipped holder loop, and an application on top of it that may behave or not. */
+/** Simulated workers: the production holder loop with an application that may ignore lease loss. */
 import { safeUntil } from "../../src/core/hold.ts";
 import { type HolderId, holderId } from "../../src/core/lease.ts";
 import { elapsed } from "../../src/core/time.ts";
@@ -23,7 +23,7 @@ export interface WorkerDeps {
   network: Network;
   recorder: Recorder;
   replicas: () => Replica[];
-  /** Where the effects of a resource go now, and the link there; undefined: nowhere that compares tokens. */
+  /** Returns the resource's current boundary and its link, or undefined if it has none. */
   boundaryOf: (resource: string) => { boundary: DurableBoundary; link: Link } | undefined;
 }
 
@@ -33,31 +33,31 @@ export interface WorkerOptions {
   startMs: number;
   rate: number;
   turns: Turn[];
-  /** Of its jitter. */
+  /** Seed for jitter. */
   seed: number;
 }
 
 export interface Worker {
   actor(): Actor;
-  /** To the coordinators. */
+  /** Link to the coordinators. */
   link: Link;
-  /** To boundaries. */
+  /** Link to the boundaries. */
   boundaryLink: Link;
   kill(): void;
-  /** A new process with what was left to do; `resumes`: it takes up what the last one was promised. */
+  /** Starts a new process for the remaining work. With `resumes`, it first resumes the saved grant. */
   restart(options?: { resumes: boolean }): void;
 }
 
 const writeMs = 8_000;
 
-/** One process of a worker: the shipped client and loop on a clock and a link of its own, and an application that writes. */
+/** One worker process: the production client and holder loop with their own clock and links. */
 export interface Station {
   actor: Actor;
   identity: string;
   client: CoordinatorClient;
   holder: Holder;
   random: Random;
-  /** Never throws: what became of it is in the boundary. The answer, where there was one. */
+  /** Returns the boundary's response, if any. Never throws; the boundary records the actual outcome. */
   write(attempt: HolderId, token: bigint, transactionMs?: number): Promise<string>;
 }
 
@@ -132,7 +132,7 @@ interface Kept {
   identity: string;
   attempt: string;
   grant: Grant;
-  /** In true time: a machine knows how long it was down. */
+  /** In global time, because the host clock keeps running while the process is down. */
   safeUntil: number;
 }
 
@@ -145,7 +145,7 @@ export const makeWorker = (deps: WorkerDeps, options: WorkerOptions): Worker => 
   let incarnation = 0;
   let actor: Actor;
   let wait: WaitEvent | undefined;
-  /** What is held now, as an agent keeps it in a file. */
+  /** The current grant, like the agent's state file. */
   let kept: Kept | undefined;
 
   const start = (delayMs: number, resumed?: Kept): void => {
@@ -163,7 +163,7 @@ export const makeWorker = (deps: WorkerDeps, options: WorkerOptions): Worker => 
     const { actor: self, identity, holder, random } = station;
     actor = self;
 
-    /** What the last one was promised: renewed, used once more, and given back. */
+    /** Resumes the saved grant, writes once and releases it. */
     const takeUp = async ({ attempt, grant, safeUntil }: Kept) => {
       const safeForMs = safeUntil - time.now();
       const holding = holder.hold({ resource, attempt, resume: { grant, safeForMs } });
@@ -220,7 +220,7 @@ export const makeWorker = (deps: WorkerDeps, options: WorkerOptions): Worker => 
             self.kill();
             return;
           }
-          // Late writes of one that does not know when to stop.
+          // A misbehaving worker keeps writing after the release.
           await holding.release();
           for (; stale > 0; stale -= 1) {
             await self.clock.sleep(700);

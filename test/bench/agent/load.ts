@@ -1,14 +1,14 @@
-/** Asks one address over and over on kept connections, with little effort of its own: it shares the cores with who answers. */
+/** Minimal keep-alive load generator. It must use little CPU because it shares cores with the server. */
 import { connect } from "node:net";
 import { cpuSeconds } from "../support.ts";
 
 export interface Rate {
   perSecond: number;
-  /** By the CPU that the asked process used. */
+  /** Responses per CPU second used by the server. */
   perCpuSecond: number;
 }
 
-/** How many 204 a process answers on `port`, 8 connections at a time, for half a second. Throws where something else is answered. */
+/** Measures the rate of 204 responses on `port` over 8 connections for 500 ms. Throws on any other status. */
 export const rateOf = async (pid: number, port: number, path: string): Promise<Rate> => {
   const request = `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
   let answered = 0;

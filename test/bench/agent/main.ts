@@ -1,10 +1,10 @@
 /**
- * What an agent costs beside every worker: memory after many renewals over TLS against a bare Node of the same version,
- * growth, the share of ten agents on one machine, and how many `check`s it answers.
+ * Measures the agent's overhead: memory and growth after many TLS renewals, PSS of ten agents on one machine, and
+ * `check` throughput.
  *
- * The agent is the built one, as in the image. A preload makes its time between two renewals 10,000 times shorter, and that
- * between two collections of garbage with it; all else is as shipped. FENCELINE_LONG goes on to 50,000 renewals. The bare
- * Node of the same version runs one timer; beside it stands one that keeps a TLS connection and does nothing else.
+ * Runs the bundled agent, as in the image. A preload script shortens its renewal and garbage collection intervals
+ * 10,000 times. FENCELINE_LONG extends the run to 50,000 renewals. The baselines use the same Node version: one runs
+ * only a timer, and the other also keeps a TLS connection open.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -17,7 +17,7 @@ import { quantile, table } from "../support.ts";
 import { type Rate, rateOf } from "./load.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
-// Short as in the image: Node reads paths letter by letter, and a long one wakes V8's compilers before our first line.
+// Keep the path short, as in the image. Parsing a long path starts V8's compilers before the agent can disable them.
 const folder = mkdtempSync(path.join(tmpdir(), "fl-"));
 const file = (name: string) => path.join(folder, name);
 const children = new Set<ChildProcess>();
@@ -34,7 +34,7 @@ const until = async (what: () => boolean | Promise<boolean>): Promise<void> => {
   }
 };
 
-/** Terms of 60 s, renewed every 20 s: what the preload shortens. */
+/** Grants 60 s leases with a 20 s renewal interval, which the preload script shortens. */
 const startCoordinator = async () => {
   const certificate = makeCertificate({ commonName: "coordinator", names: ["127.0.0.1"] });
   writeFileSync(file("ca.crt"), certificate.cert);
@@ -91,7 +91,7 @@ const build = (): string => {
 };
 
 const agent = (script: string, url: string, name: string, quick: boolean) => {
-  // The preload's own path would wake the compilers that the agent's first line stops.
+  // Resolving the preload path would start the compilers that the agent disables at startup.
   const preload = quick ? ["--no-opt", "--no-maglev", "--require", file("quick.cjs")] : [];
   return start([...preload, script, "agent"], {
     FENCELINE_SERVER: url,
@@ -106,7 +106,7 @@ const agent = (script: string, url: string, name: string, quick: boolean) => {
   });
 };
 
-/** Memory of a Node that runs `script` and nothing else. */
+/** RSS of a Node process that runs only `script`. */
 const bareRss = async (script: string): Promise<number> => {
   writeFileSync(file("bare.cjs"), script);
   const bare = start([file("bare.cjs")]);
@@ -122,7 +122,7 @@ const oneConnection = (url: string): string => `${idle}
   const agent = new (require("node:https").Agent)({ keepAlive: true, ca });
   require("node:https").get(${JSON.stringify(url)}, { agent }, (response) => response.resume());`;
 
-/** The peer of `check`: the smallest server that Node makes. */
+/** Starts a minimal Node HTTP server as the baseline for `check`. */
 const startBareServer = async () => {
   writeFileSync(
     file("server.cjs"),
@@ -167,7 +167,7 @@ try {
   console.log(`PSS of ten agents: ${mb(shares.reduce((sum, share) => sum + share, 0) / 10)} each`);
 
   const server = await startBareServer();
-  // In turns: what else the machine does takes from both. The first turn is spent on compiling.
+  // Alternate so that background load affects both equally. The first round is JIT warm-up.
   const turns: Record<"bare" | "agent", Rate>[] = [];
   for (let turn = 0; turn <= checkTurns; turn++)
     turns.push({

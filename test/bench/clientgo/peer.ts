@@ -1,4 +1,4 @@
-/** The peer of the coordinator's bench: client-go's leader election, in processes that can be killed and stopped. */
+/** Baseline for the coordinator benchmark: client-go leader election in processes that can be killed or paused. */
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
@@ -6,10 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { buildProgram } from "../../harness/local-cluster/build.ts";
 import { childEnvironment } from "../../harness/local-cluster/config.ts";
 
-/** Builds the candidate, or finds it built. Returns its binary. */
+/** Builds the candidate unless it is cached, and returns the binary's path. */
 export const buildPeer = (): Promise<string> => buildProgram("clientgo-peer", import.meta.dirname);
 
-/** A line of the candidate: see main.go. `at` is in seconds since 1970. */
+/** One line of candidate output (see main.go). `at` is Unix time in seconds. */
 export interface PeerEvent {
   at: number;
   id: string;
@@ -23,10 +23,10 @@ export interface CandidateOptions {
   kubeconfig: string;
   context?: string;
   namespace: string;
-  /** Of the Lease. */
+  /** Lease name. */
   name: string;
   id: string;
-  /** Seconds, where they are not the usual ones: 15, 10, 2. */
+  /** In seconds. Defaults: 15, 10 and 2. */
   timings?: { lease: number; deadline: number; retry: number };
 }
 
@@ -75,7 +75,7 @@ export class Candidate implements AsyncDisposable {
     });
   }
 
-  /** The first event of that kind, as soon as there is one. Rejects when the candidate ends before, or too late. */
+  /** Waits for the first event of this kind. Rejects on timeout or if the candidate exits first. */
   async event(kind: PeerEvent["event"], timeoutMs = 60_000): Promise<PeerEvent> {
     const late = AbortSignal.timeout(timeoutMs);
     for (;;) {
@@ -100,17 +100,17 @@ export class Candidate implements AsyncDisposable {
   }
 }
 
-/** How the leader goes: killed, stopped (and continued once the other leads), or told to end. */
+/** Signal sent to the leader. After SIGSTOP, it is resumed once the other candidate leads. */
 export type Parting = "SIGKILL" | "SIGSTOP" | "SIGTERM";
 
 export interface Takeover {
-  /** From the signal until the other leads, in milliseconds. */
+  /** Time from the signal until the other candidate leads. */
   takeoverMs: number;
-  /** After SIGSTOP only: how long the woken old leader went on as one, although the other led, in milliseconds. */
+  /** SIGSTOP only: how long the resumed leader kept working alongside its successor. */
   workedOnMs?: number;
 }
 
-/** One takeover between two candidates on a Lease of their own, `afterMs` after both were there. */
+/** Measures one takeover on a new Lease, signaling the leader `afterMs` after both candidates have started. */
 export const takeover = async (
   parting: Parting,
   options: Omit<CandidateOptions, "name" | "id">,

@@ -1,7 +1,7 @@
 /**
- * What coordination costs: hand-over to a waiter and takeover after a silent death, beside client-go's leader election
- * with its usual timings; acquires and renewals a second, beside bare Lease PUTs by a keep-alive client. Everything in
- * one run on one machine: read the ratios, not the figures.
+ * Compares handover and crash takeover latency with client-go leader election at its default timings, and acquire and
+ * renewal throughput with plain Lease PUTs over keep-alive connections. Everything shares one machine, so only the
+ * ratios are meaningful.
  *
  *     node test/bench/coordinator/main.ts [--rounds 100] [--takeovers 5] [--seconds 4]
  */
@@ -27,7 +27,7 @@ const { values } = parseArgs({
 const rounds = Number(values.rounds);
 const takeovers = Number(values.takeovers);
 const seconds = Number(values.seconds);
-/** client-go's usual lease, so that both wait for the same. */
+/** Matches client-go's default lease duration for a fair comparison. */
 const leaseSeconds = 15;
 
 const resources = async (lab: Lab, namespace: string, names: readonly string[]): Promise<void> => {
@@ -49,7 +49,7 @@ const granted = async (caller: Caller, resource: string, waitMs = 0): Promise<He
   return heldBy(answer);
 };
 
-/** Milliseconds from the release being sent to the waiting attempt's answer. */
+/** Milliseconds from sending the release until the waiter receives its grant. */
 const handOver = async (from: Caller, to: Caller, resource: string): Promise<number> => {
   const held = await granted(from, resource, 30_000);
   const next = granted(to, resource, 30_000);
@@ -66,7 +66,7 @@ const handOver = async (from: Caller, to: Caller, resource: string): Promise<num
   return took;
 };
 
-/** Milliseconds from the last renewal's answer to the grant of the next one; the holder just falls silent. */
+/** Milliseconds from the holder's last renewal response until the next grant, without a release. */
 const silentDeath = async (from: Caller, to: Caller, resource: string): Promise<number> => {
   const held = await granted(from, resource);
   const renewed = await from.renew(resource, held);
@@ -78,7 +78,7 @@ const silentDeath = async (from: Caller, to: Caller, resource: string): Promise<
   return took;
 };
 
-/** Calls a second of `clients` that each do `one` over and over for `seconds`. */
+/** Calls per second when each client runs `one` in a loop for `seconds`. */
 const rate = async (clients: number, one: (client: number) => Promise<void>): Promise<number> => {
   let done = 0;
   const end = performance.now() + seconds * 1000;
@@ -205,7 +205,7 @@ const rates = async (lab: Lab, caller: Caller, namespace: string): Promise<void>
         throw new Error("not renewed");
     };
     const measured = { bare: [] as number[], renew: [] as number[], cycle: [] as number[] };
-    // In turns, so that what the machine does besides falls on all of them.
+    // Alternate so that background load affects both equally.
     for (let turn = 0; turn < 3; turn += 1) {
       measured.bare.push(await rate(clients, put));
       measured.renew.push(await rate(clients, renew));

@@ -1,10 +1,10 @@
-/** As many requests as a server answers, from a caller that itself takes as little of the machine as it can. */
+/** Closed-loop load generator that uses as little CPU as possible. */
 import { once } from "node:events";
 import { connect, type TLSSocket } from "node:tls";
 
 const headEnd = "\r\n\r\n";
 
-/** Sends one request after the other over `socket`: `next` is the text of each, until there is none. */
+/** Sends requests sequentially over `socket` until `next` returns undefined. */
 const ask = (socket: TLSSocket, next: () => string | undefined): Promise<void> => {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let rest = 0;
@@ -32,7 +32,7 @@ const ask = (socket: TLSSocket, next: () => string | undefined): Promise<void> =
   return promise;
 };
 
-/** How many answers came within `forMs`, and how long that took. */
+/** Sends requests for `forMs` and returns the response count and elapsed time. */
 export const load = async (
   { url, ca }: { url: string; ca: string },
   connections: number,

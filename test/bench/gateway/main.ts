@@ -1,10 +1,10 @@
 /**
- * What the gateway costs. Read the ratios: every pair is asked in turns, in one run.
+ * Measures gateway overhead. Each pair alternates within one run, so compare the ratios.
  *
- * - A GET that goes through, beside nginx, @fastify/reply-from and a proxy in ten lines of Node.
- * - A POST with its effect in the ledger, beside pgbench running the same two statements on the same server. Both wait
- *   for its disk, as a ledger has to; `--no-durable` leaves that out, and only processors count.
- * - A POST that was done before, beside one that is new.
+ * - A proxied GET, against nginx, @fastify/reply-from and a minimal Node proxy.
+ * - A POST recorded in the ledger, against pgbench running the same two statements on the same server. Both wait for
+ *   fsync, as a ledger must; `--no-durable` measures CPU cost only.
+ * - A replayed POST, against a new one.
  *
  *     node test/bench/gateway/main.ts [--seconds 1] [--turns 11] [--warm 8] [--no-durable]
  */
@@ -48,7 +48,7 @@ const children: ChildProcess[] = [];
 await using proxies = new AsyncDisposableStack();
 interface Peer {
   url: string;
-  /** The certificate that it shows; empty where it has none. */
+  /** Serving certificate, or empty for plain HTTP. */
   ca: string;
   pid: number;
 }
@@ -66,7 +66,7 @@ const file = (name: string, text = ""): string => {
   return made;
 };
 
-/** As a proxy over TLS. Undefined where it is not installed. */
+/** Starts nginx as a TLS proxy. Returns undefined if it is not installed. */
 const startProxy = async (upstream: string): Promise<Peer | undefined> => {
   if (!existsSync("/usr/sbin/nginx")) return undefined;
   const { cert: ca, key } = makeCertificate({ commonName: "nginx", names: ["127.0.0.1"] });
@@ -95,11 +95,11 @@ let asked = 0;
 
 interface Rate {
   perSecond: number;
-  /** Processor time for each answer, in microseconds: what else the machine does hardly moves it. */
+  /** CPU microseconds per response, which background load barely affects. */
   processor?: number;
 }
 
-/** Answers over so many connections. `id`: of an effect that was done before. */
+/** Measures throughput. Pass `id` to replay a completed effect. */
 const rate = async (
   peer: Peer,
   connections: number,
@@ -123,7 +123,7 @@ const pgbench = async (clients: number): Promise<Rate> => ({
 const upstream = await start("upstream");
 const gateway = await start("gateway", upstream.url, server.url("worker", db.name));
 const rows: string[][] = [];
-/** In turns, so that what else the machine does takes from both. */
+/** Alternates the two measurements so that background load affects both equally. */
 const compare = async (
   what: string,
   connections: number,
@@ -153,7 +153,7 @@ try {
       ? await start("reply-from", upstream.url)
       : undefined,
   };
-  // Node compiles what it runs often, for many thousand requests: before that it is not measured.
+  // JIT warm-up takes thousands of requests and is not measured.
   for (const peer of [gateway, ...Object.values(peers)])
     if (peer !== undefined) await rate(peer, 32, warmMs, "GET");
   await rate(gateway, 32, 2 * warmMs, "POST");

@@ -1,6 +1,6 @@
 /**
- * One process of the bench, as its first argument says: `upstream`, `gateway` before it, `reply-from` in its place, or `pipe`,
- * a proxy in ten lines of Node. Tells its parent where it listens.
+ * Benchmark server. The first argument selects `upstream` or a proxy in front of it: `gateway`, `reply-from` or `pipe`
+ * (a minimal Node proxy). Sends its port to the parent process.
  */
 import { once } from "node:events";
 import { createServer, request } from "node:http";

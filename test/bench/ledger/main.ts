@@ -1,5 +1,5 @@
 /**
- * What a new effect costs in a ledger that has kept millions of them, beside an empty one, in turns on one server.
+ * Compares the cost of a new effect in a ledger with millions of rows and in an empty one, on the same server.
  *
  *     node test/bench/ledger/main.ts [--rows 10000000] [--seconds 2] [--turns 9]
  */

@@ -1,4 +1,4 @@
-/** The two statements of an effect that is new, as pgbench runs them. */
+/** Runs the two ledger statements for a new effect with pgbench. */
 import { execFile } from "node:child_process";
 import { chmodSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -20,7 +20,7 @@ select fenceline.effect_write(${effect}, 1, 42, 'succeeded', '${record({ end: "s
 `;
 };
 
-/** Of `resource`, whose mark stands at 42. */
+/** The high-water mark of `resource` must be 42. */
 export const effectsPerSecond = async (
   lab: Lab,
   { port }: PostgresServer,

@@ -1,9 +1,9 @@
 /**
- * What the guard costs: the same statement on a guarded and on an unguarded table, in turns, as pgbench runs it against
- * one server; and how long an advance takes while eight holders of the old token write. Read the ratios, not the figures.
+ * Measures guard overhead by alternating the same pgbench statement between a guarded and an unguarded table. Also
+ * measures advance latency while eight clients write with the old token.
  *
- * Two ratios: of the time that a client sees, which other work on the machine moves, and of the processor time that the
- * server spent, which it hardly does.
+ * Reports two ratios: client latency, which is sensitive to background load, and server CPU time, which is much less
+ * so.
  *
  *     node test/bench/postgres/main.ts [--pairs 9] [--seconds 1] [--durable] [--only single,transaction,rows,advance]
  */
@@ -50,7 +50,7 @@ await db.admin.query(`
   select fenceline.guard('guarded', '${resource}')`);
 await db.advance(resource, token);
 
-/** Seconds of processor time of all sessions that have ended; the server waits for each, as its parent. */
+/** CPU seconds of all finished sessions, which the kernel adds to the postmaster's child times. */
 const spent = (): number => {
   const fields = readFileSync(`/proc/${server.pid}/stat`, "utf8")
     .replace(/^.*\) /, "")
@@ -63,9 +63,9 @@ const processes = (): number =>
   readFileSync(`/proc/${server.pid}/task/${server.pid}/children`, "utf8").trim().split(" ").length;
 
 interface Cost {
-  /** Seconds of one transaction, as its client sees it. */
+  /** Client latency per transaction, in seconds. */
   time: number;
-  /** Seconds that the server's processors work for it. */
+  /** Server CPU seconds per transaction. */
   work: number;
 }
 
@@ -143,7 +143,7 @@ const pairsOf = async (name: keyof typeof forms): Promise<string[][]> => {
   return lines;
 };
 
-/** Milliseconds of each advance while eight holders of the token before write, pausing inside their transactions. */
+/** Advance latencies in ms while eight clients write with the previous token and pause inside their transactions. */
 const advances = async (pauseMs: number): Promise<number[]> => {
   const took: number[] = [];
   let granted = token + 1_000_000 * (pauseMs + 1);
@@ -173,7 +173,7 @@ const advances = async (pauseMs: number): Promise<number[]> => {
       issuerName,
     ]);
     took.push(performance.now() - sent);
-    // Only now do the writers take the new token: until then all of them carried the old one.
+    // Writers switch to the new token only after the advance.
     granted += 1;
   }
   state.over = true;

@@ -1,4 +1,4 @@
-/** What 10,000 objects cost in the reflector, beside client-node's own informer. */
+/** Compares the reflector with client-node's informer on 10,000 objects. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -17,14 +17,14 @@ interface Measured {
 }
 
 /**
- * Goal: heap of the cache in parts of the informer's, where only needed fields are kept. Leases are kept whole, because
- * they are written back: for them the ratio is only told.
+ * Target heap usage as a fraction of the informer's. Leases have no target: they are written back, so unused fields
+ * cannot be dropped.
  */
 const goals = { leases: undefined, pods: 0.4 };
 
 const objects = { leases: makeObjects("leases"), pods: makeObjects("pods") };
 
-/** Pages where they are asked for, and a watch in which nothing happens. */
+/** Serves paginated lists and an idle watch. */
 const server = createServer((request, response) => {
   const url = new URL(request.url ?? "", "http://bench");
   response.setHeader("content-type", "application/json");

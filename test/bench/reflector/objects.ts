@@ -1,4 +1,4 @@
-/** Objects as an API server sends them, 1.6 KB each, managed fields and all. */
+/** Realistic 1.6 KB API objects, including managedFields. */
 
 export const objectCount = 10_000;
 const size = 1_600;

@@ -1,6 +1,6 @@
 /**
- * One cache in a process of its own: `node --expose-gc one.ts ours|peer leases|pods URL`. Prints a line of JSON.
- * Memory is what is there after a collection, before and after the first whole list.
+ * Measures one cache in its own process and prints a JSON line: `node --expose-gc one.ts ours|peer leases|pods URL`.
+ * Memory is sampled after garbage collection, before and after the initial list.
  */
 import { CoordinationV1Api, CoreV1Api, KubeConfig, makeInformer } from "@kubernetes/client-node";
 import { writeFileSync } from "node:fs";

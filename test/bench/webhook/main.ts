@@ -1,10 +1,8 @@
 /**
- * What injection costs: AdmissionReviews answered a second over kept TLS connections, beside a bare Node HTTPS server
- * that sends back what it gets, filled up to the length of our answer. Each server is a process of its own. They are
- * asked in turns, once V8 has compiled what each of them runs; read the ratio.
+ * Compares AdmissionReview throughput over keep-alive TLS with a Node HTTPS echo server whose responses are padded to
+ * the same length. Each server has its own process, and measurements alternate after JIT warm-up.
  *
- * The clients are Node's own and as slow as the echo, so that the rate of the echo is theirs: what a server takes of its
- * processor stands beside it.
+ * The Node clients limit the echo server's rate, so server CPU time is also reported.
  *
  *     node test/bench/webhook/main.ts [--seconds 4] [--connections 8]
  */
@@ -23,11 +21,11 @@ const { values } = parseArgs({
 const seconds = Number(values.seconds);
 const connections = Number(values.connections);
 const goal = 0.7;
-/** V8 compiles for that many answers, on the core that the clients need. */
+/** Warm-up requests. Until then, V8's compiler competes with the clients for CPU. */
 const warmMany = 20_000;
 const turnMs = 200;
 
-/** As a Deployment's pod is: two containers, some variables, mounts, and what the API server records of its fields. */
+/** Container of a typical Deployment pod, with environment variables, mounts and API server defaults. */
 const container = (name: string) => ({
   name,
   image: `registry.example/${name}:1.0.0`,
@@ -55,15 +53,15 @@ interface Server {
   child: ChildProcess;
   port: number;
   agent: Agent;
-  /** Milliseconds of each answer. */
+  /** Response latencies in milliseconds. */
   samples: number[];
-  /** Answers a second in each turn. */
+  /** Responses per second in each round. */
   rates: number[];
-  /** Seconds of processor time. */
+  /** CPU seconds. */
   cpu: number;
 }
 
-/** `args`: of server.ts. */
+/** Starts server.ts with `args`. */
 const start = async (...args: string[]): Promise<Server> => {
   const child = fork(new URL("server.ts", import.meta.url), args, { stdio: "inherit" });
   child.send({ cert, key });
@@ -72,7 +70,7 @@ const start = async (...args: string[]): Promise<Server> => {
   return { child, port, agent, samples: [], rates: [], cpu: 0 };
 };
 
-/** Resolves with the length of the answer. */
+/** Sends one review and returns the response length. */
 const ask = ({ port, agent }: Server): Promise<number> =>
   new Promise((resolve, reject) => {
     const headers = { "content-type": "application/json", "content-length": Buffer.byteLength(body) };
@@ -134,7 +132,7 @@ const row = (name: string, server: Server) => [
 const kib = (size: number): string => `${(size / 1024).toFixed(1)} KiB`;
 console.log(`reviews of ${kib(body.length)}, answers of ${kib(bytes)}, over ${connections} kept connections`);
 table(["server", "rate", "p50", "p99", "processor"], [row("node:https echo", echo), row("webhook", webhook)]);
-// Turn by turn: what else the machine does takes from both.
+// Compare round by round so that background load affects both equally.
 const ratio = quantile(
   webhook.rates.map((each, turn) => each / (echo.rates[turn] ?? Number.NaN)),
   0.5,

@@ -1,4 +1,4 @@
-/** One server of the bench: gets its certificate from its parent, and tells it its port. */
+/** Benchmark server. Receives its certificate from the parent process and replies with its port. */
 import { once } from "node:events";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
@@ -11,7 +11,7 @@ import { settings } from "../../support/pods.ts";
 
 const [pair] = (await once(process, "message")) as [{ cert: string; key: string }];
 
-/** Sends back what it gets, filled up to `bytes`. */
+/** Echoes the request body, padded to `bytes`. */
 const echo = async (bytes: number): Promise<number> => {
   const server = createServer(pair, (request, response) => {
     const parts: Buffer[] = [];
@@ -21,7 +21,7 @@ const echo = async (bytes: number): Promise<number> => {
       response.end(Buffer.concat(parts, bytes));
     });
   });
-  // It is asked in turns with another one.
+  // Keep connections open while the other server is measured.
   server.keepAliveTimeout = 90_000;
   server.listen(0, "127.0.0.1");
   await once(server, "listening");

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 
-/** As the audit log of Kubernetes names them; other paths have their HTTP method in lower case. */
+/** Kubernetes audit log verbs. Non-resource paths use the lowercase HTTP method. */
 export type Verb =
   | "get"
   | "list"
@@ -15,10 +15,10 @@ export type Verb =
   | "head"
   | "options";
 
-/** What a path of the Kubernetes API is about. */
+/** A parsed Kubernetes API path. */
 export interface Target {
   verb: Verb;
-  /** `leases`, with its subresource `fencedresources/status`; for a path outside the API the path itself. */
+  /** For example `leases` or `fencedresources/status`. For a non-resource request, the path. */
   resource: string;
   /** "" for the core group, undefined outside the API. */
   group?: string;
@@ -29,11 +29,11 @@ export interface Target {
 /** A request that reached the proxy. */
 export interface Call extends Target {
   method: string;
-  /** With its query, as sent. */
+  /** Raw path, including the query string. */
   path: string;
   headers: IncomingHttpHeaders;
   body: Buffer;
-  /** Aborted when the client left before the whole answer was sent. */
+  /** Aborted if the client disconnects before the response is complete. */
   gone: AbortSignal;
 }
 
@@ -79,10 +79,10 @@ export const targetOf = (method: string, path: string): Target => {
   };
 };
 
-/** Which requests are meant; a field left out means any. */
+/** Request selector. An omitted field matches any value. */
 export interface Match {
   method?: string;
-  /** The whole path with query, or a pattern in it. */
+  /** Exact path including the query string, or a pattern. */
   path?: string | RegExp;
   verb?: Verb | readonly Verb[];
   resource?: string | readonly string[];

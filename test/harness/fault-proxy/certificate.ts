@@ -1,6 +1,6 @@
 /**
- * Certificates for tests, made in the process: X.509 v3, ECDSA P-256, nothing but what TLS peers ask for.
- * Node reads certificates but makes none; a test level that needs no other program should not need openssl either.
+ * Generates minimal X.509 v3 ECDSA P-256 certificates in process. Node cannot create certificates, and tests that need
+ * no other external program should not depend on openssl.
  */
 import { generateKeyPairSync, randomBytes, sign } from "node:crypto";
 import { isIP } from "node:net";
@@ -18,9 +18,9 @@ export interface CertificateOptions {
   commonName: string;
   /** Groups, when Kubernetes reads it as a client certificate. */
   organizations?: readonly string[];
-  /** DNS names and IPv4 addresses it stands for. */
+  /** Subject alternative names: DNS names and IPv4 addresses. */
   names?: readonly string[];
-  /** Who signs. Default: itself, and it may sign others. */
+  /** Signing CA. If omitted, the result is a self-signed CA. */
   issuer?: Certificate;
   validFrom?: Date;
   validTo?: Date;
@@ -36,7 +36,7 @@ const der = (tag: number, ...parts: Buffer[]): Buffer => {
 const sequence = (...parts: Buffer[]) => der(0x30, ...parts);
 const bits = (value: Buffer, unused = 0) => der(0x03, Buffer.from([unused]), value);
 const text = (value: string) => der(0x0c, Buffer.from(value));
-/** An object identifier by its encoded content. */
+/** Builds an OID from its hex-encoded content. */
 const id = (hex: string) => der(0x06, Buffer.from(hex, "hex"));
 const yes = der(0x01, Buffer.from([0xff]));
 const time = (date: Date) =>
@@ -63,7 +63,7 @@ const extension = (hex: string, value: Buffer, critical = false) =>
 const pem = (label: string, body: Buffer) =>
   `-----BEGIN ${label}-----\n${body.toString("base64").replaceAll(/.{64}(?=.)/g, "$&\n")}\n-----END ${label}-----\n`;
 
-/** Valid from an hour ago until tomorrow, unless told otherwise (years 1950 … 2049). */
+/** By default, valid from an hour ago until tomorrow. Dates must be in the years 1950 to 2049. */
 export const makeCertificate = (options: CertificateOptions): Certificate => {
   const { commonName, organizations = [], names = [], issuer } = options;
   const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
@@ -71,9 +71,9 @@ export const makeCertificate = (options: CertificateOptions): Certificate => {
   const key = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
   const extensions = [
     extension("551d13", sequence(...(issuer ? [] : [yes])), true),
-    // Digital signature; and to sign certificates.
+    // Key usage: digitalSignature, plus keyCertSign for a CA.
     extension("551d0f", bits(Buffer.from([issuer ? 0x80 : 0x84]), issuer ? 7 : 2), true),
-    // TLS server and client.
+    // Extended key usage: serverAuth and clientAuth.
     extension("551d25", sequence(id("2b06010505070301"), id("2b06010505070302"))),
     ...(names.length > 0 ? [extension("551d11", sequence(...names.map(alternative)))] : []),
   ];

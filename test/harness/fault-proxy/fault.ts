@@ -1,14 +1,14 @@
-/** Something that was broken on purpose. `using fault = proxy.delay(50)` heals it at the end of the block. */
+/** An injected fault. `using fault = proxy.delay(50)` heals it at the end of the block. */
 export interface Fault extends Disposable {
   /** Ends the fault; a second call does nothing. */
   heal(): void;
 }
 
-/** The faults in force at one proxy. */
+/** The active faults of one proxy. */
 export class Faults {
   readonly #active = new Set<Fault>();
 
-  /** Registers a fault that is in force until `stop` is called, which happens once. */
+  /** Registers a fault. Healing it calls `stop` exactly once. */
   add(stop: () => void): Fault {
     const fault: Fault = {
       heal: () => {

@@ -65,21 +65,21 @@ import { startTcpProxy, type TcpProxy } from "./tcp.ts";
 export interface HttpProxyOptions {
   /** http or https. */
   target: URL | string;
-  /** How to reach an https target: PEM texts. */
+  /** TLS settings for an https target. Certificates and keys are PEM. */
   tls?: { ca?: string; cert?: string; key?: string; servername?: string };
-  /** How clients reach the proxy. Default `https` with a certificate for localhost and 127.0.0.1 that it makes. */
+  /** Defaults to HTTPS with a generated certificate for localhost and 127.0.0.1. */
   serve?: "http" | Pick<Certificate, "cert" | "key">;
-  /** Of `chance` and of the wire's jitter. Default 1. */
+  /** Seed for `chance` and TCP jitter. Default 1. */
   seed?: number;
 }
 
 export interface HttpProxy extends AsyncDisposable {
   readonly url: URL;
-  /** PEM of what signed the proxy's certificate; "" when it serves plain HTTP. */
+  /** CA certificate (PEM), or empty for plain HTTP. */
   readonly ca: string;
   /** The TCP connections between clients and proxy. */
   readonly wire: TcpProxy;
-  /** A kubeconfig (JSON) with one context, `proxy`; without a token the proxy's own client certificate speaks. */
+  /** JSON kubeconfig with the context `proxy`. Without a bearer token, requests use the proxy's client certificate. */
   kubeconfig(user?: { token?: string; namespace?: string }): string;
 
   fault(match: Match, step: Step, limits?: Limits): RequestFault;
@@ -89,18 +89,18 @@ export interface HttpProxy extends AsyncDisposable {
   truncate(match: Match, truncation?: Truncation, limits?: Limits): RequestFault;
   /** Breaks the connection before anything is forwarded. */
   drop(match: Match, limits?: Limits): RequestFault;
-  /** Forwards, waits for the whole answer, then breaks the connection. */
+  /** Forwards the request, discards the complete response, then resets the connection. */
   loseAnswer(match: Match, limits?: Limits): RequestFault;
   duplicate(match: Match, limits?: Limits): RequestFault;
-  /** Keeps requests (`at: "request"`, the default) or the answers to them back until released. */
+  /** Holds requests (`at: "request"`, the default) or their responses until released. */
   hold(match: Match, options?: Limits & { at?: "request" | "answer" }): Hold;
 
   /** Requests by `verb resource`, since the start or the last reset. */
   counts(): Record<string, number>;
-  /** Those that change something stored: reviews and token requests do not. */
+  /** Like `counts`, but only mutating requests. Excludes reviews and token requests. */
   writes(): Record<string, number>;
   total(which?: { verb?: string; resource?: string }): number;
-  /** Counts from nothing again; faults stay. */
+  /** Resets the counters without healing faults. */
   reset(): void;
   heal(): void;
   close(): Promise<void>;
@@ -109,7 +109,7 @@ export interface HttpProxy extends AsyncDisposable {
 type Request = IncomingMessage | Http2ServerRequest;
 type Response = ServerResponse | Http2ServerResponse;
 
-/** Headers of one connection, not of the message. */
+/** Hop-by-hop headers. */
 const hop = new Set([
   "connection",
   "keep-alive",
@@ -125,7 +125,7 @@ const endToEnd = (headers: OutgoingHttpHeaders): OutgoingHttpHeaders =>
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-/** A user without a token. kubectl asks for a password where there is no credential, so it gets one nobody reads. */
+/** Dummy client certificate. Without any credential, kubectl prompts for a password. */
 const nobody = () => {
   const { cert, key } = makeCertificate({ commonName: "client of the fault proxy" });
   return { "client-certificate-data": base64(cert), "client-key-data": base64(key) };
@@ -134,13 +134,13 @@ const nobody = () => {
 const writingVerbs = new Set(["create", "update", "patch", "delete", "deletecollection"]);
 const storesNothing = /reviews$|^serviceaccounts\/token$/;
 
-/** Sends status and headers at once: a watch is answered before its first event. */
+/** Flushes the headers immediately, because a watch must open before its first event. */
 const begin = (response: Response, status: number, headers: OutgoingHttpHeaders): void => {
   if ("stream" in response) response.writeHead(status, headers);
   else response.writeHead(status, headers).flushHeaders();
 };
 
-/** Resolves when the chunk is on its way, or can no longer be. */
+/** Resolves when the chunk is written or the client disconnects. */
 const send = (response: Response, chunk: Uint8Array, gone: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
     if (gone.aborted) return resolve();
@@ -163,7 +163,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
   let counted = new Map<string, number>();
 
   const { cert, key, ...trust } = options.tls ?? {};
-  // Idle connections are given up long before a server would: one that closes just now looks like a fault.
+  // Close idle connections well before the server does, because racing its close would look like a fault.
   const pool = { keepAlive: true, timeout: 20_000, noDelay: true };
   const named = secure
     ? new https.Agent({ ...pool, ...trust, ...(cert && { cert }), ...(key && { key }) })
@@ -221,7 +221,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
     request.on("error", () => undefined);
     response.on("error", () => undefined);
     handle(request, response).catch(() => {
-      // The server, or the client, broke off. What was sent so far arrives; the end of the body does not.
+      // The server or client disconnected. Deliver the partial body without terminating it.
       if (response.headersSent && !("stream" in response)) response.destroy();
       else breakOff(request, response);
     });
@@ -242,7 +242,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
     session.on("close", () => sessions.delete(session)).on("error", () => undefined);
   });
   server.on("tlsClientError", () => undefined);
-  // How long a client keeps a connection is its own affair.
+  // Leave connection lifetime to the client.
   Object.assign(server, { keepAliveTimeout: 0, requestTimeout: 0 });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");

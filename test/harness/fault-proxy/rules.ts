@@ -1,31 +1,31 @@
-/** Which faults meet which requests. */
+/** Matches injected faults to requests. */
 import { type Call, type Match, matches } from "./call.ts";
 import { type Fault, Faults } from "./fault.ts";
 import type { Reply, Step } from "./steps.ts";
 
 export interface Limits {
-  /** So many requests are hit, then no more. Default: all. */
+  /** Maximum number of requests affected. Default: unlimited. */
   times?: number;
-  /** So many matching requests pass before the first is hit. Default 0. */
+  /** Number of matching requests to let through first. Default 0. */
   skip?: number;
-  /** Each matching request is hit with this probability, by the proxy's seed. Default 1. */
+  /** Probability that a matching request is affected, drawn from the proxy's seed. Default 1. */
   chance?: number;
 }
 
 export interface RequestFault extends Fault {
   /** Requests hit so far. */
   readonly hits: number;
-  /** Resolves once `count` requests were hit; does not by itself end. */
+  /** Resolves once `count` requests have been affected. Has no timeout. */
   hit(count?: number): Promise<void>;
 }
 
-/** A barrier. Healing it lets everything through for good. */
+/** A request barrier. Healing releases held requests and removes it. */
 export interface Hold extends RequestFault {
-  /** Requests standing before it now. */
+  /** Number of requests currently held. */
   readonly waiting: number;
-  /** Resolves once `count` requests stand before it. */
+  /** Resolves once `count` requests are held. */
   arrived(count?: number): Promise<void>;
-  /** Lets those that stand there now go on; later ones are held again. */
+  /** Releases the currently held requests. Later ones are still held. */
   release(): void;
 }
 
@@ -38,7 +38,7 @@ interface Rule {
   hits: number;
 }
 
-/** Promises that resolve when a number that somebody counts has reached them. */
+/** Promises that resolve when a counter reaches a threshold. */
 class Awaited {
   readonly #pending = new Set<() => void>();
 
@@ -124,7 +124,7 @@ export class Rules {
     };
   }
 
-  /** Sends one request through every fault that meets it. */
+  /** Passes a request through every matching fault. */
   run(call: Call, forward: () => Promise<Reply>): Promise<Reply> {
     const met = [...this.#rules].filter((rule) => this.#meets(rule, call));
     if (met.length > 0) this.#hits.changed();

@@ -1,9 +1,9 @@
-/** What can go wrong with one HTTP exchange. Each step wraps the ones after it, down to the real server. */
+/** HTTP faults as middleware. Each step wraps the following ones, ending at the real server. */
 import type { OutgoingHttpHeaders } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Call } from "./call.ts";
 
-/** An answer on its way to the client, or a connection that ends without one. */
+/** A response to the client, or a connection reset. */
 export type Reply =
   | { status: number; headers: OutgoingHttpHeaders; body: AsyncIterable<Uint8Array> }
   | "reset";
@@ -11,18 +11,18 @@ export type Step = (call: Call, forward: () => Promise<Reply>) => Promise<Reply>
 
 export interface StatusAnswer {
   status: number;
-  /** Kubernetes' reason; each known status has its usual one. */
+  /** Kubernetes Status reason. Defaults to the usual one for the status code. */
   reason?: string;
   message?: string;
   headers?: OutgoingHttpHeaders;
-  /** Instead of a Kubernetes Status. */
+  /** Raw body to send instead of a Kubernetes Status. */
   body?: string;
 }
 
 export interface Truncation {
-  /** Whole lines that still pass; then half of what comes next. Default 0. */
+  /** Complete lines to deliver before cutting the next one in half. Default 0. */
   afterLines?: number;
-  /** `reset`: the connection breaks. `clean`: it looks like an ordinary end. Default `reset`. */
+  /** `reset` (default) resets the connection; `clean` ends the response normally. */
   end?: "reset" | "clean";
 }
 
@@ -61,18 +61,18 @@ const json = { "content-type": "application/json" };
 const without = (headers: OutgoingHttpHeaders, name: string): OutgoingHttpHeaders =>
   Object.fromEntries(Object.entries(headers).filter(([key]) => key !== name));
 
-/** Lines can only be counted in what is not compressed. */
+/** Disables compression so that response lines can be counted. */
 const plain = (call: Call): void => {
   delete call.headers["accept-encoding"];
 };
 
-/** Takes the answer to its end, so that the server surely did what it was asked. */
+/** Drains the response to ensure that the server completed the request. */
 const consume = async (reply: Reply): Promise<void> => {
   if (reply === "reset") return;
   for await (const _ of reply.body);
 };
 
-/** The first `count` lines of `body`; returns what was read beyond them, undefined at the body's own end. */
+/** Yields the first `count` lines. Returns any extra bytes read, or undefined if the body ended. */
 async function* lines(
   body: AsyncIterator<Uint8Array>,
   count: number,
@@ -168,7 +168,7 @@ export const loseAnswerStep: Step = async (_call, forward) => {
   return "reset";
 };
 
-/** Sends twice, one after the other. The client sees the answer to the second, as behind a proxy that tries again. */
+/** Sends the request twice and returns the second response, like a retrying proxy. */
 export const duplicateStep: Step = async (_call, forward) => {
   await consume(await forward());
   return forward();

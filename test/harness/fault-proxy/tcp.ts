@@ -24,7 +24,7 @@ export type Way = "up" | "down" | "both";
 
 export interface TcpProxyOptions {
   target: { host: string; port: number } | { path: string };
-  /** Of the jitter. Default 1. */
+  /** Seed for jitter. Default 1. */
   seed?: number;
 }
 
@@ -47,7 +47,7 @@ export interface TcpProxy extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** What is wrong in one way, for all connections of a proxy. */
+/** Faults in one direction, shared by all connections of a proxy. */
 class Lane {
   readonly holes = new Set<object>();
   readonly delays = new Set<{ ms: number; jitterMs: number }>();
@@ -64,7 +64,7 @@ class Lane {
     return Math.min(...[...this.rates].map((rate) => rate.bytesPerSecond));
   }
 
-  /** Resolves when something changed in this lane, at the latest after `ms`. */
+  /** Resolves when this direction's faults change, or after `ms`. */
   change(ms?: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = ms === undefined ? undefined : setTimeout(() => wake(), ms);
@@ -84,7 +84,7 @@ class Lane {
 
 type Item = { what: Buffer | "end" | "reset"; arrived: number; luck: number };
 
-/** So much is taken in while the other side cannot take it; then the sender feels it, as with a real window. */
+/** Bytes buffered before applying backpressure, like a TCP window. */
 const windowBytes = 256 * 1024;
 
 const written = (socket: Socket, chunk: Buffer): Promise<void> =>
@@ -97,15 +97,15 @@ const written = (socket: Socket, chunk: Buffer): Promise<void> =>
     socket.once("drain", done).once("close", done);
   });
 
-/** RST, now: resetAndDestroy() alone first waits until everything written has been taken by the peer. */
+/** Sends RST immediately. On its own, resetAndDestroy() waits for pending writes to flush. */
 const reset = (socket: Socket | undefined): void => {
   if (socket === undefined || socket.destroyed) return;
-  // While its end is on the way it cannot be reset: Node would forget the socket, which then never says that it closed.
+  // Resetting during a pending shutdown makes Node lose the socket, which then never emits `close`.
   if (!socket.writableEnded || socket.writableFinished) socket.resetAndDestroy();
   socket.destroy();
 };
 
-/** Carries what `from` sends to `to`, in order, as `lane` allows. */
+/** Pipes `from` to `to` in order, applying the faults in `lane`. */
 const carry = (from: Socket, to: Socket, lane: Lane, random: () => number): void => {
   const queue: Item[] = [];
   let held = 0;
@@ -207,7 +207,7 @@ export const startTcpProxy = async ({ target, seed = 1 }: TcpProxyOptions): Prom
     down.changed();
   };
 
-  /** Puts one fault into the sets of the lanes concerned, until it heals. */
+  /** Adds a fault to the given directions until it is healed. */
   const into = <T extends object>(way: Way, setOf: (lane: Lane) => Set<T>, value: T): Fault => {
     const lanes = way === "both" ? [up, down] : [way === "up" ? up : down];
     const apply = (change: (set: Set<T>) => void) => {

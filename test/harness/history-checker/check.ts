@@ -1,4 +1,4 @@
-/** All checks on one history, each resource on its own. */
+/** Runs all invariant checks on a history, per resource. */
 import {
   deadAfterTheGrant,
   deadFromTheGrantOn,
@@ -12,11 +12,11 @@ import { lossesAskedFor, pastNotRevived, progress, renewedWhileNamed, takenInTim
 import { orderedTokens, ownedTokens, uniqueTokens } from "./tokens.ts";
 
 export interface CheckOptions {
-  /** How many times as fast as the history's clock the clock of a coordinator may run. */
+  /** Maximum rate of a coordinator's clock relative to the history's clock. */
   fastest?: number;
 }
 
-/** What was broken, earliest first. An empty list is all that a correct system ever leads to. */
+/** Returns invariant violations, earliest first. A correct system produces none. */
 export const checkHistory = (
   history: readonly HistoryEvent[],
   { fastest = 1 }: CheckOptions = {},

@@ -1,4 +1,4 @@
-/** I4, I9: what may become durable at a boundary. */
+/** I4 and I9: checks on the effects that a boundary commits. */
 import { noToken } from "../../../src/core/token.ts";
 import {
   type CommitEvent,
@@ -12,7 +12,7 @@ import {
 import { nobody } from "../../../src/controller/resource/boundary-plan.ts";
 import { named } from "./ownership.ts";
 
-/** A mark told or an effect accepted, somewhen from `from` to `until`. */
+/** A high-water mark update or accepted effect that occurred between `from` and `until`. */
 interface Step {
   event: MarkEvent | EffectEvent;
   boundary: string;
@@ -21,7 +21,7 @@ interface Step {
   until: number;
 }
 
-/** I4: what carries no token becomes durable nowhere. */
+/** I4: no effect without a token becomes durable. */
 export const namelessRefused = (history: readonly HistoryEvent[]): Violation[] =>
   ofKind(history, "effect").flatMap(({ resource, boundary, token, outcome, start, at = start }) =>
     outcome === "accepted" && token === noToken
@@ -37,8 +37,8 @@ export const namelessRefused = (history: readonly HistoryEvent[]): Violation[] =
   );
 
 /**
- * I4: once a boundary accepted or was told of a token, no effect with a lower one becomes durable there: whatever was
- * restored meanwhile. Effects of unknown moment count only where their whole call came later.
+ * I4: once a boundary has accepted or advanced to a token, no effect with a lower token becomes durable there, even
+ * after a restore. An effect with an unknown commit time is a violation only if its entire call came later.
  */
 export const pastRefused = (history: readonly HistoryEvent[]): Violation[] => {
   const steps = history.flatMap((event): Step[] => {
@@ -73,8 +73,8 @@ export const pastRefused = (history: readonly HistoryEvent[]): Violation[] => {
 };
 
 /**
- * I3: no token that nobody was granted yet shuts out whoever the Lease names: a boundary refuses as stale only what the
- * Lease does not name any more. Not judged after a foreign hand.
+ * I3: a token that has not been granted never fences the current Lease holder. Not checked after an external
+ * disruption.
  */
 export const livingNotFenced = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
@@ -86,7 +86,7 @@ export const livingNotFenced = (history: readonly HistoryEvent[]): Violation[] =
     const bound = commits.findLast(({ at }) => at <= end)?.lease?.boundary === boundary;
     const { token: mark = 0n, attempt: told } =
       marks.findLast((each) => each.boundary === boundary && each.at < start) ?? {};
-    // Whoever guards a boundary raises its mark for the holder, or for nobody, before the Lease says so.
+    // When binding a boundary, the controller raises its mark for the holder (or none) before updating the Lease.
     if (told === attempt || told === nobody) return [];
     if (!bound || mark <= token || named(commits, event, start, end) !== "all the while") return [];
     const message = `${boundary} refuses ${attempt} under ${token} for ${mark}, although the Lease names it`;
@@ -95,9 +95,9 @@ export const livingNotFenced = (history: readonly HistoryEvent[]): Violation[] =
 };
 
 /**
- * I9: a grant that says that older tokens are dead was told, under this token and for this attempt, to the boundary that
- * its Lease was bound to at some time of the call; and the one that it is bound to at the end of the call knows this
- * token or a newer one, whoever told it.
+ * I9: a grant reported as `advanced` must have advanced, with its token and attempt, a boundary that the Lease was
+ * bound to during the call. The boundary bound at the end of the call must have this token or a newer one, from any
+ * source.
  */
 export const deadFromTheGrantOn = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
@@ -107,7 +107,7 @@ export const deadFromTheGrantOn = (history: readonly HistoryEvent[]): Violation[
     const key = `${attempt} ${token}`;
     told.set(key, [...(told.get(key) ?? []), { boundary, at }]);
   }
-  /** Names of the boundaries that the Lease was bound to between these moments; undefined: nobody watched. */
+  /** Boundaries that the Lease was bound to in this interval, or undefined if no commits were observed. */
   const bound = (start: number, end: number): Set<string | undefined> | undefined => {
     if (commits.length === 0) return undefined;
     const names = new Set<string | undefined>();
@@ -124,7 +124,7 @@ export const deadFromTheGrantOn = (history: readonly HistoryEvent[]): Violation[
     const now = commits.findLast(({ at }) => at <= grant.end)?.lease?.boundary;
     const knows = [...told].some(([key, marks]) => {
       const token = BigInt(key.slice(key.lastIndexOf(" ") + 1));
-      // At this token told for nobody it says the same: everything older is refused.
+      // An advance to this token without a holder also rejects all older tokens.
       const same = [grant.attempt, nobody].some((attempt) => key === `${attempt} ${grant.token}`);
       const enough = token > grant.token || same;
       return enough && marks.some(({ boundary, at }) => boundary === now && at <= grant.end);
@@ -135,7 +135,7 @@ export const deadFromTheGrantOn = (history: readonly HistoryEvent[]): Violation[
   });
 };
 
-/** Where the Lease was bound last, by each of its versions: a copy that somebody puts there binds it to nothing new. */
+/** The latest binding at each Lease version. Recreating the Lease from a copy does not change the binding. */
 const bindings = (commits: readonly CommitEvent[]): { at: number; boundary: string | undefined }[] => {
   let boundary: string | undefined;
   let before: CommitEvent["lease"];
@@ -151,8 +151,8 @@ const bindings = (commits: readonly CommitEvent[]): { at: number; boundary: stri
 };
 
 /**
- * I9: once a grant was answered as told to its boundary, no effect under a lower token becomes durable where the Lease was
- * bound last and people want it: not there, and not at a boundary that they named since.
+ * I9: after a grant is reported as `advanced`, no effect with a lower token becomes durable at the boundary that is
+ * both bound and named in the spec. This includes boundaries configured after the grant.
  */
 export const deadAfterTheGrant = (history: readonly HistoryEvent[]): Violation[] => {
   const bound = bindings(ofKind(history, "commit"));

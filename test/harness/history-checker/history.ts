@@ -1,9 +1,9 @@
 /**
- * What happened, as outside observers saw it: calls with their beginning and end, and what became durable. The
- * simulation writes such histories, and so can anyone who watches real processes; {@link checkHistory} judges both.
+ * An externally observed history: calls with start and end times, and durable changes. {@link checkHistory} accepts
+ * histories from both the simulation and real processes.
  *
- * All times are milliseconds of one clock that never goes back. A call without an end was never answered. Where two
- * things are recorded at the same moment, neither is taken to come first.
+ * Times are milliseconds on one monotonic clock. A call without an end received no response. Events with equal
+ * timestamps are unordered.
  */
 import type { HolderId } from "../../../src/core/lease.ts";
 
@@ -11,18 +11,18 @@ interface Call {
   /** `namespace/name`. */
   resource: string;
   start: number;
-  /** Undefined: no answer ever came. */
+  /** Undefined if no response arrived. */
   end: number | undefined;
 }
 
 export type AcquireEvent = Call & {
   kind: "acquire";
   attempt: HolderId;
-  /** `unknown`: no answer, or one that promises nothing. It may have been granted all the same. */
+  /** `unknown`: the response was missing or inconclusive, so the lease may have been granted. */
   outcome: "granted" | "refused" | "unknown";
-  /** With `granted`. */
+  /** Set if granted. */
   token?: bigint;
-  /** With `granted`: the coordinator said that the boundary refuses every lower token from now on. */
+  /** Set if granted: whether the coordinator reported that the boundary now rejects all lower tokens. */
   advanced?: boolean;
 };
 
@@ -38,24 +38,24 @@ export type HeldEvent = Held<"renew"> | Held<"release">;
 export type ForceEvent = Call & {
   kind: "force";
   outcome: "done" | "refused" | "unknown";
-  /** With `done`: from whom it was taken. */
+  /** The displaced holder, if the outcome is `done`. */
   attempt?: HolderId;
   token?: bigint;
 };
 
-/** Something done under a token at the place that is protected. `accepted` means durable. */
+/** A write at a boundary. `accepted` means durable. */
 export type EffectEvent = Call & {
   kind: "effect";
   boundary: string;
   attempt: HolderId;
-  /** 0: it carried none. */
+  /** 0 if the write had no token. */
   token: bigint;
   outcome: "accepted" | "refused" | "unknown";
-  /** With `accepted`: when it became durable, where that is known. */
+  /** Commit time of an accepted effect, if known. */
   at?: number;
 };
 
-/** A boundary's mark moved: told of a token, opened again at one, closed. */
+/** A change to a boundary's high-water mark. */
 export interface MarkEvent {
   kind: "mark";
   resource: string;
@@ -63,7 +63,7 @@ export interface MarkEvent {
   at: number;
   token: bigint;
   attempt: HolderId | undefined;
-  /** Why: `advance` and `reopen` never lower; `restore` puts an old one back and leaves the boundary closed. */
+  /** `advance` and `reopen` never lower the mark. `restore` reverts it and leaves the boundary closed. */
   by: "advance" | "reopen" | "restore";
 }
 
@@ -72,27 +72,27 @@ export interface CommitEvent {
   kind: "commit";
   resource: string;
   at: number;
-  /** The number that the API server gave to this version, where that is known. After a restore it gives some again. */
+  /** The resourceVersion, if known. Values can repeat after an etcd restore. */
   version?: number;
-  /** Undefined: the Lease is gone. */
+  /** Undefined if the Lease was deleted. */
   lease:
     | {
         uid: string;
         holder: HolderId | undefined;
-        /** What it grants; 0 where its credit is void. */
+        /** The granted token, or 0 if the reserved token range is invalid. */
         token: bigint;
         durationSeconds: number | undefined;
         /** Changes with every renewal. */
         renewTime: string | undefined;
         /** Name of the boundary that it is bound to. */
         boundary: string | undefined;
-        /** As it says that itself. A Lease that is made with such a text, as from a copy, was bound by nobody. */
+        /** The raw boundary annotation. A Lease created with it, for example from a copy, is not actually bound. */
         binding?: string | undefined;
       }
     | undefined;
 }
 
-/** People name another boundary for the resource; without any the resource has one for ever. */
+/** The spec selects a different boundary. Without these events, the boundary is assumed never to change. */
 export interface MoveEvent {
   kind: "move";
   resource: string;
@@ -100,17 +100,17 @@ export interface MoveEvent {
   boundary: string;
 }
 
-/** Somebody else's hand: after it the Lease may say what no call of ours made it say. */
+/** An external change, after which the Lease may hold state that no recorded call produced. */
 export interface DisruptionEvent {
   kind: "disruption";
-  /** Undefined: all of them. */
+  /** Undefined if all resources are affected. */
   resource: string | undefined;
   at: number;
-  /** `restore`: the API server went back in time. */
+  /** `restore` is an etcd restore. */
   what: "restore" | "delete" | "edit";
 }
 
-/** An attempt waited for its grant, over all the calls that it took. */
+/** An attempt's entire wait for a grant, which may span several requests. */
 export interface WaitEvent {
   kind: "wait";
   resource: string;
@@ -119,13 +119,13 @@ export interface WaitEvent {
   end: number | undefined;
 }
 
-/** Nothing hindered anybody from `start` to `end`: then, and only then, progress is owed. */
+/** A fault-free interval. Progress is required only during these intervals. */
 export interface CalmEvent {
   kind: "calm";
   resource: string | undefined;
   start: number;
   end: number;
-  /** The longest time in which somebody who waits sees no renewal and no grant. */
+  /** Maximum time without a renewal or grant while an attempt is waiting. */
   boundMs: number;
 }
 
@@ -146,7 +146,7 @@ export type Invariant = "I1" | "I2" | "I3" | "I4" | "I5" | "I6" | "I7" | "I8" | 
 export interface Violation {
   invariant: Invariant;
   resource: string;
-  /** One line for people. */
+  /** One-line description. */
   message: string;
   at: number;
 }
@@ -158,7 +158,7 @@ export const ofKind = <K extends HistoryEvent["kind"]>(
 ): Extract<HistoryEvent, { kind: K }>[] =>
   history.filter((event): event is Extract<HistoryEvent, { kind: K }> => event.kind === kind);
 
-/** A grant that was answered. */
+/** A grant whose response was sent. */
 export type Grant = AcquireEvent & { token: bigint; end: number };
 
 const isGrant = (event: AcquireEvent): event is Grant =>
@@ -168,9 +168,9 @@ export const grantsOf = (history: readonly HistoryEvent[]): Grant[] =>
   ofKind(history, "acquire").filter(isGrant);
 
 /**
- * What a version of the Lease may have been made from: the one before it, first, and every earlier one that had the number
- * of that. After a restore of the API server numbers are given again, and a write that was under way meets the very number
- * that it was made for, with something else behind it.
+ * Returns the versions that a Lease update may have been based on: its predecessor first, then earlier ones with the
+ * same resourceVersion. An etcd restore reuses resourceVersions, so an in-flight update can pass its precondition
+ * against different content.
  */
 export const originsOf = (commits: readonly CommitEvent[], index: number): CommitEvent[] => {
   const before = commits[index - 1];
@@ -180,10 +180,7 @@ export const originsOf = (commits: readonly CommitEvent[], index: number): Commi
   return [before, ...past.filter((each) => each.version === version && each.lease?.uid === lease?.uid)];
 };
 
-/**
- * Releases that were asked for after another one of the same right, which may have done it: they are answered as done,
- * whenever they come.
- */
+/** Retries of a release that may already have succeeded. They report success no matter when they arrive. */
 export const repeatedReleases = (history: readonly HistoryEvent[]): ReadonlySet<HistoryEvent> => {
   const first = new Map<string, number>();
   const releases = ofKind(history, "release").filter(({ outcome }) => outcome !== "refused");
@@ -194,5 +191,5 @@ export const repeatedReleases = (history: readonly HistoryEvent[]): ReadonlySet<
   );
 };
 
-/** Never answered ends after everything. */
+/** A call without a response ends at infinity. */
 export const endOf = ({ end }: { end: number | undefined }): number => end ?? Number.POSITIVE_INFINITY;

@@ -1,9 +1,8 @@
 /**
- * Is there an order of moments, one within each answered call, that a single owner's register would have allowed?
+ * Checks that completed calls are linearizable against a single-owner register.
  *
- * Tokens are the witness: ownership under token *t* comes before ownership under every higher one. So it is enough to
- * give each ownership the earliest beginning that its calls allow, and to see whether any call is over before that, or
- * begins after the next one must have begun.
+ * Tokens fix the order of ownership periods. It is therefore enough to give each period the earliest start that its
+ * calls allow, then check that no call ends before that start or begins after the next period must have started.
  */
 import {
   type CommitEvent,
@@ -18,13 +17,13 @@ import {
 interface Tenure {
   attempt: string;
   token: bigint;
-  /** No earlier than the first question that may have led to it. */
+  /** Start of the attempt's first acquire request. */
   earliest: number;
-  /** Successful calls that prove that it was this attempt's. */
+  /** Successful calls that prove this attempt's ownership. */
   proofs: { start: number; end: number; what: string; last: boolean }[];
 }
 
-/** Tokens only grow, and under the same one nobody else takes over, and nobody comes back. */
+/** A valid transition raises the token, or keeps it without installing a different holder. */
 const goesOn = ({ lease: was }: CommitEvent, { lease }: CommitEvent): boolean =>
   was?.uid !== lease?.uid ||
   was === undefined ||
@@ -32,7 +31,7 @@ const goesOn = ({ lease: was }: CommitEvent, { lease }: CommitEvent): boolean =>
   lease.token > was.token ||
   (lease.token === was.token && (lease.holder === undefined || lease.holder === was.holder));
 
-/** Versions that give back what was taken, as the restore before them did: what they go on from is not the one before. */
+/** Commits based on an older version with a reused resourceVersion. Like a restore, they reinstate past ownership. */
 const revivals = (history: readonly HistoryEvent[]): CommitEvent[] => {
   const commits = ofKind(history, "commit");
   return commits.filter((commit, index) => {
@@ -41,7 +40,7 @@ const revivals = (history: readonly HistoryEvent[]): CommitEvent[] => {
   });
 };
 
-/** Calls of one stretch between restores of the API server: a restore gives back what was taken. */
+/** Splits the history into intervals at restores and edits, which can reinstate past ownership. */
 const stretches = (history: readonly HistoryEvent[]): [number, number][] => {
   const restores = ofKind(history, "disruption").filter(({ what }) => what !== "delete");
   const cuts = [...restores, ...revivals(history)].map(({ at }) => at).toSorted((a, b) => a - b);
@@ -83,7 +82,7 @@ const tenuresIn = (history: readonly HistoryEvent[], [from, to]: [number, number
   return [...tenures.values()].toSorted((a, b) => (a.token < b.token ? -1 : a.token > b.token ? 1 : 0));
 };
 
-/** Each resource on its own: pass the history of one. */
+/** `history` must cover a single resource. */
 export const linearizable = (history: readonly HistoryEvent[], resource: string): Violation[] => {
   const violations: Violation[] = [];
   for (const stretch of stretches(history)) {
@@ -98,7 +97,7 @@ export const linearizable = (history: readonly HistoryEvent[], resource: string)
           message: `the ${over.what} of ${attempt} under ${token} was answered before anything allowed it`,
           at: over.end,
         });
-      // Every proof has a moment in it, and the next ownership begins after the last of them.
+      // Each call takes effect after its start, so the next ownership period begins after the latest start.
       floor = Math.max(begins, ...proofs.map(({ start }) => start));
       const given = Math.min(...proofs.map(({ last, end }) => (last ? end : Number.POSITIVE_INFINITY)));
       const revived = proofs.find(({ start, last }) => !last && start > given);

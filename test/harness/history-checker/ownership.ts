@@ -1,4 +1,4 @@
-/** I5, I6, I7, and when a lease may be taken: what may be said of ownership. */
+/** Ownership checks: I5, I6, I7 and lease expiry. */
 import {
   type CommitEvent,
   endOf,
@@ -11,8 +11,8 @@ import {
 } from "./history.ts";
 
 /**
- * I5: no renewal that was asked for after another attempt's higher grant had been answered succeeds. I6: nor a release.
- * Not judged over a restore, which gives the Lease back to whoever had it then, and which a boundary survives.
+ * No renewal (I5) or release (I6) succeeds if it started after another attempt received a higher token. Not checked
+ * across a restore, which reinstates the earlier holder and leaves safety to the boundary.
  */
 export const pastNotRevived = (history: readonly HistoryEvent[]): Violation[] => {
   const grants = grantsOf(history);
@@ -36,7 +36,7 @@ export const pastNotRevived = (history: readonly HistoryEvent[]): Violation[] =>
   });
 };
 
-/** How long the Lease named this attempt with this token between two moments, by the versions that were committed. */
+/** Whether committed Lease versions named this attempt and token for all, some or none of an interval. */
 export const named = (
   commits: readonly CommitEvent[],
   { attempt, token }: { attempt: string; token: bigint },
@@ -52,8 +52,9 @@ export const named = (
 };
 
 /**
- * I5: a renewal succeeds only while the Lease names this attempt with this token. Not judged after a restore, of which no
- * version tells. And one that is all the while named is not told that it lost: not judged after any foreign hand.
+ * I5: a renewal succeeds only while the Lease names this attempt and token. Not checked after a restore, which records
+ * no commit. Conversely, a holder named throughout the call is not rejected; that is not checked after any external
+ * disruption.
  */
 export const renewedWhileNamed = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
@@ -74,11 +75,11 @@ export const renewedWhileNamed = (history: readonly HistoryEvent[]): Violation[]
   });
 };
 
-/** A call of unknown outcome may still do its work at any later time. */
+/** A call with an unknown outcome may take effect at any later time. */
 const lasted = ({ outcome, end }: { outcome: string; end: number | undefined }): number =>
   outcome === "unknown" ? Number.POSITIVE_INFINITY : endOf({ end });
 
-/** I6: nobody loses a Lease to nobody, unless its holder asked for that, or an operator, or a foreign hand. */
+/** I6: the holder is cleared only by its own release, a force-release or an external disruption. */
 export const lossesAskedFor = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
   const disruptions = ofKind(history, "disruption");
@@ -103,7 +104,7 @@ export const lossesAskedFor = (history: readonly HistoryEvent[]): Violation[] =>
   });
 };
 
-/** Since when the record of each version stands. */
+/** For each commit, the time since which the holder record has been unchanged. */
 const standing = (commits: readonly CommitEvent[]): ReadonlyMap<CommitEvent, number> => {
   let since = Number.NEGATIVE_INFINITY;
   return new Map(
@@ -121,8 +122,8 @@ const standing = (commits: readonly CommitEvent[]): ReadonlyMap<CommitEvent, num
 const termMs = ({ lease }: CommitEvent): number => (lease?.durationSeconds ?? 0) * 1000;
 
 /**
- * A living holder's Lease is taken only after its record stood unchanged for its duration, as seen by a clock that runs
- * at most `fastest` times as fast as the history's own.
+ * A held Lease is taken over only after it was unchanged for the lease duration, measured on a clock at most `fastest`
+ * times as fast as the history's.
  */
 export const takenInTime = (history: readonly HistoryEvent[], fastest: number): Violation[] => {
   const commits = ofKind(history, "commit");
@@ -146,7 +147,7 @@ export const takenInTime = (history: readonly HistoryEvent[], fastest: number): 
   });
 };
 
-/** I7: in a calm, no wait sees more than its bound without a renewal or a grant. */
+/** I7: without faults, no attempt waits longer than the bound without a renewal or grant occurring. */
 export const progress = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit").filter(({ lease }) => lease?.holder !== undefined);
   const waits = ofKind(history, "wait");

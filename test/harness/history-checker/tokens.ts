@@ -1,4 +1,4 @@
-/** I1, I2, I3, I8: what may be said of tokens. */
+/** Token checks: I1, I2, I3 and I8. */
 import { type Grant, grantsOf, type HistoryEvent, ofKind, type Violation } from "./history.ts";
 
 /** I1: no token is granted to two attempts. */
@@ -14,8 +14,8 @@ export const uniqueTokens = (history: readonly HistoryEvent[]): Violation[] => {
 };
 
 /**
- * I2: a grant that was answered before another one was asked for has the lower token (the same attempt asked again may
- * get its token again). I8: nor does it go back over a deletion or a restore between the two.
+ * I2: a grant that completed before another was requested has a lower token, except that a retrying attempt may receive
+ * the same token. I8: this also holds across a deletion or restore.
  */
 export const orderedTokens = (history: readonly HistoryEvent[]): Violation[] => {
   const grants = grantsOf(history);
@@ -42,8 +42,8 @@ export const orderedTokens = (history: readonly HistoryEvent[]): Violation[] => 
 };
 
 /**
- * I3: a token is answered, and carries an effect, only for the attempt that a committed Lease named with it. Says
- * nothing where no Lease was watched.
+ * I3: every grant and accepted effect uses an attempt and token recorded together in a committed Lease. Skipped if no
+ * commits were observed.
  */
 export const ownedTokens = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");

@@ -1,4 +1,4 @@
-/** One process as src/server/serve.ts puts it together, without its servers: coordinator and controller on one set of watches. */
+/** Wires a coordinator and controller to shared watches, like src/server/serve.ts but without HTTP servers. */
 import type { FencedResource } from "../../../src/api/fenced-resource.ts";
 import type { FencedSequence } from "../../../src/api/fenced-sequence.ts";
 import type { LeaseObject } from "../../../src/api/lease.ts";
@@ -33,10 +33,10 @@ export interface ProcessOptions {
   random: Random;
   issuer: string;
   boundaries: Boundaries;
-  /** While it leads: tells `changed` of each resource whose boundary is not as it was. */
+  /** Runs while leading, and calls `changed` for each resource whose boundary state changed. */
   watch?: (changed: Controller["boundaryChanged"], signal: AbortSignal) => Promise<void>;
   events: Pick<EventRecorder, "record">;
-  /** `elected`: as shipped. `always`: without asking, as two leaders would. */
+  /** `elected` uses leader election. `always` skips it, to simulate two concurrent leaders. */
   leads: "elected" | "always" | "never";
   limits?: CoordinatorOptions["limits"];
 }
@@ -150,7 +150,7 @@ export const startProcess = (options: ProcessOptions) => {
       { client, watched: resources, namespaces: undefined },
       { cache, clock, coordinator },
     ),
-    /** What the coordinator reads. */
+    /** The coordinator's dependencies. */
     reading,
     cache,
     metrics,
@@ -158,7 +158,7 @@ export const startProcess = (options: ProcessOptions) => {
     ready: Promise.all(reflectors.map((reflector) => reflector.synced())),
     healthy: () => reflectors.every((reflector) => reflector.healthy()),
     isLeader: () => leads === "always" || election.isLeader(),
-    /** As on SIGTERM. */
+    /** Shuts down gracefully, as on SIGTERM. */
     async stop() {
       coordinator.drain();
       await clock.sleep(5_000);

@@ -1,32 +1,32 @@
-/** Faults of the API server in memory, for one request each. */
+/** Per-request faults for the in-memory API server. */
 import { TransportError } from "../../../src/kube/errors.ts";
 import type { Fault } from "../../../src/dev/memapi/memapi.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 import { failed, type Reason, type StatusExtras } from "../../../src/dev/memapi/status.ts";
 
-/** No connection: surely not applied. */
+/** The connection is refused, so the client knows that the request was not applied. */
 export const notConnected: Fault = async () => {
   throw new TransportError(false, "unreachable", "nothing listens there");
 };
 
-/** Lost on its way there: not applied, and nobody knows. */
+/** The request is not applied, but the client sees an unknown outcome. */
 export const requestLost: Fault = async () => {
   throw new TransportError(true, "unreachable", "connection reset");
 };
 
-/** Applied, and the answer got lost. */
+/** The request is applied, but its response is lost. */
 export const answerLost: Fault = async (serve) => {
   await serve();
   throw new TransportError(true, "unreachable", "connection reset");
 };
 
-/** Answered by a Status, and not applied. */
+/** Returns an error Status without applying the request. */
 export const answered =
   (reason: Reason, extras: StatusExtras = {}): Fault =>
   async () =>
     failed(reason, `${reason}, as the test wants it`, extras);
 
-/** `there`: applied late. `back`: applied at once, answered late. */
+/** `there` delays the request; `back` delays the response. */
 export const delayed =
   (clock: Clock, ms: number, way: "there" | "back" = "there"): Fault =>
   async (serve) => {
@@ -36,16 +36,16 @@ export const delayed =
     return answer;
   };
 
-/** Where requests wait until a test lets them go. */
+/** Holds requests until the test releases them. */
 export interface Barrier {
-  /** How many wait now. */
+  /** Number of requests currently held. */
   waiting(): number;
-  /** Lets all go, in the order in which they came, and all later ones. */
+  /** Releases held requests in arrival order and stops holding new ones. */
   open(): void;
   fault: Fault;
 }
 
-/** Holds requests before they are applied (`there`), or their answers (`back`). */
+/** Holds requests before they are applied (`there`), or their responses (`back`). */
 export const makeBarrier = (way: "there" | "back" = "there"): Barrier => {
   const gate = Promise.withResolvers<void>();
   let waiting = 0;

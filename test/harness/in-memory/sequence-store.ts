@@ -11,7 +11,7 @@ interface MemorySequence {
 
 export type MemoryRows = Map<ResourceKey, MemorySequence>;
 
-/** Sequences in this process's memory: for simulation and tests, where losing them is the point. */
+/** In-memory token sequences, for simulations and tests of data loss. */
 export const makeMemoryStore = (issuer: string, rows: MemoryRows = new Map()): SequenceStore => ({
   async reserve(resource, count, atLeast) {
     const row = rows.get(resource);

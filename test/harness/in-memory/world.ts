@@ -1,6 +1,6 @@
 /**
- * A small world on one fake clock: an API server in memory, coordinators on it, and by hand what the controller would do.
- * Everything from the transport upwards is the shipped code.
+ * Test environment on a fake clock: an in-memory API server, coordinators, and helpers that stand in for the
+ * controller. Everything above the transport is production code.
  */
 import type { FencedResource } from "../../../src/api/fenced-resource.ts";
 import type { LeaseObject } from "../../../src/api/lease.ts";
@@ -39,13 +39,13 @@ import { makeMemApi } from "../../../src/dev/memapi/memapi.ts";
 
 const issuer = "this-cluster";
 
-/** The object of a write that went well; a test that gets something else is wrong. */
+/** Returns the written object. Throws if the write failed. */
 const done = <T>(result: WriteResult<T>): T => {
   if (result.outcome !== "ok") throw new Error(`${result.outcome}: ${JSON.stringify(result)}`);
   return result.object;
 };
 
-/** A caller as the coordinator's HTTP face would hand it on. */
+/** A caller as the HTTP layer passes it to the coordinator. */
 export const caller = (name: string, attempt = "1") => ({
   identity: `pod:${name}`,
   attempt: `${name}-${attempt}`,
@@ -56,13 +56,13 @@ export interface AcquireOptions {
   signal?: AbortSignal;
 }
 
-/** The boundary section of a FencedResource that the fake one serves. */
+/** A `spec.boundary` served by the fake boundary. */
 export const fakeBoundarySpec = {
   type: "PostgreSQL",
   postgresql: { secretRef: { name: "db" }, tables: [{ name: "orders" }] },
 };
 
-/** `api`: more about the API server. */
+/** `api` holds extra options for the in-memory API server. */
 export const makeWorld = async ({
   seed = 1,
   api: more = {},
@@ -95,7 +95,7 @@ export const makeWorld = async ({
     return found;
   };
 
-  /** What the controller does once the target is guarded: the Lease carries the hash of its boundary. */
+  /** Writes the boundary hash to the Lease, as the controller does after installing the guard. */
   const guard = async (resource = orders) => {
     const [{ object, view }, fenced] = [await lease(resource), await get(resource)];
     const seen = await boundaries.find(resourceSpec(fenced), view.uid);
@@ -104,12 +104,12 @@ export const makeWorld = async ({
     done(await admin.update(leaseKind, { ...object, metadata: { ...object.metadata, annotations } }));
   };
 
-  /** Applies a FencedResource, and does what the controller does for it: sequence, Lease, boundary. */
+  /** Creates a FencedResource with its sequence, Lease and boundary binding. */
   const declare = async (
     spec: object = {},
     { resource = orders, at = noToken }: { resource?: ResourceName; at?: Token } = {},
   ) => {
-    // The server fills in what is left out, as the CRD says.
+    // The server applies the CRD defaults.
     const body = {
       apiVersion,
       kind: "FencedResource",
@@ -131,7 +131,7 @@ export const makeWorld = async ({
   const removeLease = async (resource = orders) =>
     done(await admin.remove(leaseKind, { ...resource, name: leaseName(resource.name) }, {}));
 
-  /** Puts the sequence back to `ceiling`, as no server with our CRD lets anybody do it. */
+  /** Lowers the sequence to `ceiling`, which CRD validation forbids on a real API server. */
   const rewindSequence = async (ceiling: Token, resource = orders) => {
     const found = await admin.get(fencedSequenceKind, { name: sequenceName(keyOf(resource)) });
     if (found.outcome === "absent" || found.object.status === undefined) throw new Error("no sequence");
@@ -139,7 +139,7 @@ export const makeWorld = async ({
     done(await admin.updateStatus(fencedSequenceKind, { ...found.object, status }));
   };
 
-  /** One coordinator process: its own connection, watches, cache, and memory of nothing else. */
+  /** Starts a coordinator replica with its own connection, watches and cache. */
   const replica = async (name: string, options: CoordinatorOptions & { store?: SequenceStore } = {}) => {
     const transport = api.transport({ name });
     const client = makeKubeClient(transport);
@@ -191,7 +191,7 @@ export const makeWorld = async ({
     const end = new AbortController();
     const running = [resources.start(end.signal), watch.start(end.signal)];
     await Promise.all([resources.synced(), watch.synced()]);
-    // The watches are open, and show what there is.
+    // Let the watches open and deliver the initial state.
     await settle();
 
     return {
@@ -215,7 +215,7 @@ export const makeWorld = async ({
       release: (who: ReturnType<typeof caller>, token: bigint, resource = orders) =>
         coordinator.release(resource, who, token as Token),
       force: (reason: string, resource = orders) => coordinator.force(resource, "ann", reason),
-      /** As SIGKILL: nothing is tidied up, and what is under way finds no way out. */
+      /** Simulates SIGKILL: no cleanup runs, and in-flight operations cannot reach the API server. */
       async kill() {
         transport.partition();
         end.abort(new Error("killed"));
@@ -224,7 +224,7 @@ export const makeWorld = async ({
     };
   };
 
-  /** Lets time pass in small steps until `work` is settled, at most `ms`. */
+  /** Advances the clock in small steps until `work` settles. Throws after `ms`. */
   const within = async <T>(work: Promise<T>, ms: number): Promise<T> => {
     const state = { over: false };
     const end = () => {
@@ -256,7 +256,7 @@ export const makeWorld = async ({
     rewindSequence,
     replica,
     within,
-    /** Lets everything happen that needs no more time. */
+    /** Runs pending work without advancing the clock. */
     settle: async () => {
       for (let round = 0; round < 5; round += 1) await settle();
     },

@@ -19,19 +19,19 @@ import { freePorts } from "./ports.ts";
 export interface ApiOptions {
   /** Extra flags, for example `["--min-request-timeout=5"]`. */
   flags?: ComponentFlags;
-  /** Folder with etcd, kube-apiserver and kubectl. Default: KUBEBUILDER_ASSETS, else the build. */
+  /** Directory with etcd, kube-apiserver and kubectl. Defaults to KUBEBUILDER_ASSETS, then a source build. */
   assets?: string;
-  /** Name of the lab's folder. Default: random. */
+  /** Name of the cluster's directory. Default: random. */
   id?: string;
 }
 
-/** The folder of components to use. */
+/** Returns the directory of Kubernetes binaries, building them if needed. */
 export const findAssets = async (say?: Say): Promise<string> =>
   process.env["KUBEBUILDER_ASSETS"] || buildKube(say);
 
 /**
- * Level `api`: etcd, API server and (where there is one) controller manager as ordinary processes on free
- * ports of 127.0.0.1. Needs no root. They end with this process, however it ends.
+ * Starts etcd, the API server and, if available, the controller manager on free loopback ports. Does not require root.
+ * They always exit with this process.
  */
 export const startApi = async (options: ApiOptions = {}): Promise<Lab> => {
   const assets = options.assets ?? (await findAssets());

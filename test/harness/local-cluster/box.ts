@@ -11,17 +11,17 @@ import { describeMissing, missing } from "./requirements.ts";
 
 export const boxScript = path.join(moduleFolder, "box.sh");
 
-/** The folder of the box around this process, if there is one. */
+/** Directory of the sandbox ("box") that this process runs in, if any. */
 export const surroundingBox = (): string | undefined => process.env["FENCELINE_BOX"];
 
 export interface BoxOptions {
-  /** Name of the box's folder. Default: random. */
+  /** Name of the sandbox directory. Default: random. */
   id?: string;
   stdio?: StdioOptions;
   env?: NodeJS.ProcessEnv;
 }
 
-/** A command that runs in namespaces of its own. */
+/** A sandbox: a command running in its own Linux namespaces. */
 export interface Box extends AsyncDisposable {
   folder: string;
   process: ProcessId;
@@ -32,9 +32,8 @@ export interface Box extends AsyncDisposable {
 const signals: Record<string, number> = { SIGHUP: 1, SIGINT: 2, SIGKILL: 9, SIGTERM: 15 };
 
 /**
- * Starts a command in a box: own network without uplink, own mounts, process ids and cgroups. The box ends with
- * the command, and with the thread that called this, however that ends. What it needs is built before, since
- * inside there is no way out.
+ * Starts a command in a sandbox with its own network, mount, PID and cgroup namespaces. The sandbox ends when the
+ * command or the calling thread exits. It has no external network, so dependencies are built first.
  */
 export const startBox = async (command: readonly string[], options: BoxOptions = {}): Promise<Box> => {
   const lacking = await missing("nodes");
@@ -64,7 +63,7 @@ export const startBox = async (command: readonly string[], options: BoxOptions =
   return { folder, process: id, exited, [Symbol.asyncDispose]: () => removeLab(folder) };
 };
 
-/** Runs a command in a box to its end and returns its exit code. */
+/** Runs a command in a sandbox and returns its exit code. */
 export const runInBox = async (command: readonly string[], options: BoxOptions = {}): Promise<number> => {
   await using box = await startBox(command, options);
   return await box.exited;

@@ -16,7 +16,7 @@ import {
 import { exec } from "./exec.ts";
 import { withLock } from "./lock.ts";
 
-/** Tells a person what goes on: one line per step. */
+/** Reports progress, one line per step. */
 export type Say = (line: string) => void;
 
 export const sayToStderr: Say = (line) => void process.stderr.write(`${line}\n`);
@@ -25,7 +25,7 @@ const goEnv = () => childEnvironment(goEnvironment);
 
 const number = (version: string) => version.split(".").map((part) => Number.parseInt(part, 10));
 
-/** Go's version, platform and fitness. Throws one sentence that says what to install. */
+/** Returns Go's version and platform. Throws with installation advice if Go is missing or too old. */
 export const checkGo = async (): Promise<{ version: string; platform: string }> => {
   const wanted = /^go (\S+)$/m.exec(await readFile(path.join(moduleFolder, "go.mod"), "utf8"))?.[1] ?? "";
   const install = `install Go ${wanted} or newer from https://go.dev/dl`;
@@ -44,7 +44,7 @@ export const checkGo = async (): Promise<{ version: string; platform: string }> 
   return { version, platform: `${os}/${arch}` };
 };
 
-/** Shows every few seconds that a long step is still alive. */
+/** Reports progress periodically during a long step. */
 export const withProgress = async <T>(what: string, say: Say, work: () => Promise<T>): Promise<T> => {
   const begin = performance.now();
   const elapsed = () => {
@@ -64,7 +64,7 @@ export const withProgress = async <T>(what: string, say: Say, work: () => Promis
 
 const kept = 5;
 
-/** A checkout that changes often makes many: those that were used last stay, and with them what is being made now. */
+/** Bounds the cache by keeping only the most recently used builds, including those in progress. */
 const forgetOld = async (name: string): Promise<void> => {
   const folders = (await readdir(cacheFolder()))
     .filter((entry) => entry.startsWith(`${name}-`) && !entry.endsWith(".lock"))
@@ -80,8 +80,8 @@ const forgetOld = async (name: string): Promise<void> => {
 };
 
 /**
- * A folder in the cache that `make` fills once for each content hash of `parts`: written aside and renamed,
- * under a lock, so that what has the final name is whole.
+ * Returns a cache directory that `make` fills once per hash of `parts`. It is built under a lock and renamed into
+ * place, so it is never seen incomplete.
  */
 export const cached = async (
   name: string,
@@ -118,14 +118,14 @@ export const cached = async (
 const runGo = (say: Say, what: string, args: string[]) =>
   withProgress(what, say, () => exec("go", args, { cwd: moduleFolder, env: goEnv() }));
 
-/** Everything a Go module is built from, but its dependencies, which go.sum pins. */
+/** Names and contents of a Go module's source files. go.sum covers its dependencies. */
 const sources = async (folder: string): Promise<string[]> => {
   const files = (await readdir(folder)).filter((file) => /\.go$|^go\.(mod|sum)$/.test(file)).toSorted();
   const texts = await Promise.all(files.map((file) => readFile(path.join(folder, file), "utf8")));
   return [...files, ...texts];
 };
 
-/** Builds the Go program whose module is `folder` once. Returns the binary. */
+/** Builds and caches a Go program. Returns the binary's path. */
 export const buildProgram = async (name: string, folder: string, say: Say = sayToStderr): Promise<string> => {
   const go = await checkGo();
   const flags = [...compileFlags, "-ldflags", "-s -w"];
@@ -138,7 +138,7 @@ export const buildProgram = async (name: string, folder: string, say: Say = sayT
   return path.join(made, name);
 };
 
-/** Builds Kubernetes and etcd once. Returns the folder with one entry per component (KUBEBUILDER_ASSETS). */
+/** Builds and caches Kubernetes and etcd. Returns a directory in the KUBEBUILDER_ASSETS layout. */
 export const buildKube = async (say: Say = sayToStderr): Promise<string> => {
   const go = await checkGo();
   const parts = [
@@ -164,10 +164,7 @@ export const buildKube = async (say: Say = sayToStderr): Promise<string> => {
   });
 };
 
-/**
- * Builds what a cluster with nodes needs besides, from the same module, so that what Kubernetes is made of is compiled
- * once: CoreDNS for its names, Helm for what is installed there.
- */
+/** Builds CoreDNS and Helm. They share the Kubernetes Go module so that common dependencies compile once. */
 export const buildTools = async (say: Say = sayToStderr): Promise<{ coredns: string; helm: string }> => {
   const go = await checkGo();
   const dns = path.join(moduleFolder, "coredns");

@@ -21,7 +21,7 @@ const removeTree = (folder: string): boolean => {
     rmdirSync(folder);
     return true;
   } catch {
-    return false; // its last process is still on its way out
+    return false; // a process is still exiting
   }
 };
 
@@ -31,13 +31,13 @@ export const removeCgroups = async (name: string): Promise<void> => {
   await until(`removal of the cgroups ${name}`, 10_000, () => folders.map(removeTree).every(Boolean), 100);
 };
 
-/** The hierarchy that can freeze: version 1 has one for it, version 2 can always. */
+/** The freezer hierarchy in cgroup v1, or the unified hierarchy in v2. */
 const freezer = () => {
   const points = hierarchies();
   return points.find((point) => path.basename(point) === "freezer") ?? points[0] ?? "/sys/fs/cgroup";
 };
 
-/** Stops or continues all processes of a cgroup and of those below it, and waits until it is so. */
+/** Freezes or thaws a cgroup and its descendants, and waits for the change to take effect. */
 export const setFrozen = async (cgroup: string, frozen: boolean): Promise<void> => {
   const folder = path.join(freezer(), cgroup);
   const state = path.join(folder, "freezer.state");
@@ -59,7 +59,7 @@ export const setFrozen = async (cgroup: string, frozen: boolean): Promise<void> 
   }
 };
 
-/** Lets all processes of a cgroup and of those below it go on. With version 1 a frozen one cannot even be ended. */
+/** Thaws a cgroup and its descendants. In cgroup v1, a frozen process cannot be killed. */
 export const thawAll = (cgroup: string): void => {
   const root = path.join(freezer(), cgroup);
   if (!existsSync(root)) return;
@@ -74,7 +74,7 @@ export const thawAll = (cgroup: string): void => {
       if (existsSync(path.join(folder, file))) writeFileSync(path.join(folder, file), thawed);
 };
 
-/** Where a cgroup's share of the processors is set: microseconds of running in each period. */
+/** Finds the files that set a cgroup's CPU quota and period. */
 const quotaFiles = (cgroup: string): { quota: string; period?: string } | undefined => {
   for (const folder of hierarchies().map((point) => path.join(point, cgroup))) {
     const one = {
@@ -87,7 +87,7 @@ const quotaFiles = (cgroup: string): { quota: string; period?: string } | undefi
   return undefined;
 };
 
-/** Leaves the processes of a cgroup next to no processor time. Returns what gives back what they had. */
+/** Throttles a cgroup to 0.1% of a CPU. Returns a function that restores its quota. */
 export const starve = (cgroup: string): (() => void) => {
   const { quota, period } = quotaFiles(cgroup) ?? {};
   if (quota === undefined) throw new Error(`${cgroup}: no hierarchy here limits processor time`);
@@ -105,7 +105,7 @@ export const starve = (cgroup: string): (() => void) => {
   };
 };
 
-/** Finds the cgroup below `cgroup` whose name contains `part`: a pod's is found by its UID. */
+/** Finds a descendant cgroup whose name contains `part`, such as a pod UID. */
 export const findCgroup = (cgroup: string, part: string): string | undefined => {
   const root = freezer();
   const folders = readdirSync(path.join(root, cgroup), { recursive: true, withFileTypes: true });
@@ -113,7 +113,7 @@ export const findCgroup = (cgroup: string, part: string): string | undefined => 
   return found && path.relative(root, path.join(found.parentPath, found.name));
 };
 
-/** A process of a cgroup or of one below it. */
+/** Returns any PID in a cgroup or its descendants. */
 export const someProcess = (cgroup: string): number | undefined => {
   const root = path.join(freezer(), cgroup);
   const folders = ["", ...readdirSync(root, { recursive: true }).map(String)];

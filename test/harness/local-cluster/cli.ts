@@ -18,14 +18,14 @@ import { type ProcessId, ended, signal, until } from "./process.ts";
 import { describeMissing, missing } from "./requirements.ts";
 import { shellEnvironment } from "./shell.ts";
 
-/** The one cluster that `up` starts, as its file `up.json` says. */
+/** Contents of `up.json`, which describes the cluster started by `up`. */
 interface Up {
   nodes: number;
   lab: LabState;
 }
 
 const id = "cli";
-/** Of the image that the chart names. */
+/** The chart's default image tag. */
 const tag = "0.1.0";
 const folder = () => path.join(labsFolder(), id);
 const upFile = () => path.join(folder(), "up.json");
@@ -38,7 +38,7 @@ const readUp = (): Up => {
 
 const boxProcess = () => JSON.parse(readFileSync(path.join(folder(), "pids", "box"), "utf8")) as ProcessId;
 
-/** Turns a command into one that can reach the cluster: with nodes that is from inside the box alone. */
+/** Wraps a command so that it can reach the cluster. A cluster with nodes is reachable only inside its sandbox. */
 const reaching = (up: Up, command: readonly string[]): string[] =>
   up.nodes > 0 ? inside(boxProcess(), ["env", `--chdir=${process.cwd()}`, ...command]) : [...command];
 
@@ -139,7 +139,7 @@ const shell = async (): Promise<void> => {
   process.exitCode = await run(reaching(state, [process.env["SHELL"] || "/bin/sh"]), { env });
 };
 
-/** Holds the cluster until it is killed: everything ends with this process. */
+/** Runs the cluster until this process is killed. */
 const serve = async ({ nodes }: { nodes: number }): Promise<void> => {
   if (nodes === 0) {
     const lab = await startApi({ id });
@@ -150,7 +150,7 @@ const serve = async ({ nodes }: { nodes: number }): Promise<void> => {
   process.exitCode = await box.exited;
 };
 
-/** The same, in the box. */
+/** Runs a cluster with nodes inside the sandbox until this process is killed. */
 const serveInside = async ({ nodes }: { nodes: number }): Promise<void> => {
   const box = surroundingBox();
   if (!box) throw new ClusterError("this command is for the inside of a box");

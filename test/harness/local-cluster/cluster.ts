@@ -6,7 +6,7 @@ import { childEnvironment } from "./config.ts";
 import { Pki } from "./pki.ts";
 import { until } from "./process.ts";
 
-/** What another process needs to use a cluster. */
+/** Serializable connection details for a cluster. */
 export interface ClusterAccess {
   kubeconfig: string;
   context: string;
@@ -16,15 +16,15 @@ export interface ClusterAccess {
   kubectl: string;
   /** Where kubectl may keep its cache. */
   cache: string;
-  /** Marks what this run made: value of the label `fenceline.dev/test-run`. */
+  /** Value of the `fenceline.dev/test-run` label on namespaces created by this run. */
   run: string;
-  /** Whether a controller manager makes service accounts, collects garbage and ends namespaces. */
+  /** Whether a controller manager runs to create service accounts, collect garbage and finalize namespaces. */
   controllers: boolean;
 }
 
 export interface TokenRequest {
   namespace: string;
-  /** Service account; made if it is not there. Default `default`. */
+  /** Service account, created if missing. Default `default`. */
   sa?: string;
   audience?: string;
   /** At least 600, as the API server demands. */
@@ -35,7 +35,7 @@ export interface TokenRequest {
 
 export const newRun = (): string => randomBytes(4).toString("hex");
 
-/** A cluster that tests may use but not break: ours or somebody's. */
+/** A local or user-supplied cluster that tests may use but must not disrupt. */
 export class Cluster {
   readonly access: ClusterAccess;
 
@@ -55,7 +55,7 @@ export class Cluster {
     return this.access.server;
   }
 
-  /** Arguments that name the cluster and nothing else. */
+  /** kubectl flags that select this cluster explicitly. */
   get kubectlArguments(): string[] {
     const { kubeconfig, context, cache } = this.access;
     return [
@@ -81,7 +81,7 @@ export class Cluster {
     });
   }
 
-  /** A fresh namespace, usable at once. */
+  /** Creates a namespace and waits until it is usable. */
   async namespace(prefix = "test"): Promise<string> {
     const name = `${prefix}-${randomBytes(4).toString("hex")}`;
     const metadata = { name, labels: { "fenceline.dev/test-run": this.access.run } };
@@ -110,10 +110,7 @@ export class Cluster {
     return (await this.kubectl(args)).trim();
   }
 
-  /**
-   * A kubeconfig for another user, by a client certificate that the cluster itself signs. It has the same
-   * context name.
-   */
+  /** Writes a kubeconfig for another user, with a cluster-signed client certificate and the same context name. */
   async credentials(user: string, groups: readonly string[] = []): Promise<string> {
     const folder = await mkdtemp(path.join(this.access.cache, "user-"));
     const pki = new Pki(folder);
@@ -159,7 +156,7 @@ export class Cluster {
   }
 
   protected async untilServiceAccount(namespace: string): Promise<void> {
-    // A controller manager that lost its API server comes back in its own time.
+    // The controller manager can be slow to reconnect after an API server outage.
     await until(`service account default in ${namespace}`, 120_000, () =>
       this.kubectl(["get", "serviceaccount", "default", "-n", namespace]).catch((error) => {
         if (error instanceof ExecError) return false;

@@ -6,23 +6,23 @@ import { ClusterError, childEnvironment } from "./config.ts";
 import type { Fault, Faults } from "./faults.ts";
 import { type ProcessId, alive, ended, identify, signal, until } from "./process.ts";
 
-/** How a component is run: plain data, so that another process can take over its handle. */
+/** A component's launch configuration. Serializable so that another process can manage the component. */
 export interface ComponentSpec {
   name: string;
   argv: string[];
-  /** It is ready when this URL answers 200 to the lab's administrator. */
+  /** Readiness URL, which must return 200 to the cluster administrator. */
   ready?: string;
 }
 
-/** What all components of one lab share. */
+/** State shared by all components of a test cluster. */
 export interface Surroundings {
   folder: string;
-  /** Components die with the thread that started them. Off in a box, where they die with the box. */
+  /** Whether components exit with the thread that started them. False in a sandbox, where they exit with the sandbox. */
   tethered: boolean;
   faults: Faults;
 }
 
-/** What TLS needs to be the administrator of a lab. */
+/** TLS credentials of the test cluster's administrator. */
 export const administrator = (folder: string) => ({
   ca: readFileSync(path.join(folder, "pki/ca.crt")),
   cert: readFileSync(path.join(folder, "pki/admin.crt")),
@@ -39,7 +39,7 @@ const answersOk = (url: string, options: https.RequestOptions) =>
     request.on("error", () => resolve(false));
   });
 
-/** One process of the control plane, known by its pid file. */
+/** A control plane process, tracked by its PID file. */
 export class Component {
   readonly spec: ComponentSpec;
   readonly #at: Surroundings;
@@ -105,7 +105,7 @@ export class Component {
     });
   }
 
-  /** SIGSTOP: connections stay open and nothing answers. Healing lets it run on. */
+  /** Sends SIGSTOP, leaving connections open but unresponsive. Healing resumes the process. */
   async pause(): Promise<Fault> {
     this.#signal("SIGSTOP");
     return this.#at.faults.add(`${this.name} paused`, () => this.resume());

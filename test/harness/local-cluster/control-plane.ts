@@ -10,11 +10,11 @@ export interface ComponentFlags {
 }
 
 export interface ControlPlane {
-  /** Folder with one executable per component. */
+  /** Directory with one executable per component. */
   assets: string;
   folder: string;
   pki: Pki;
-  /** Where nodes find the API server; without it there are no nodes and only this machine can reach it. */
+  /** API server address for nodes. If omitted, the API server listens only on loopback. */
   nodesAddress?: string;
   flags?: ComponentFlags;
 }
@@ -103,7 +103,7 @@ export const anotherApiserver = (spec: ComponentSpec, port: number): ComponentSp
   return { name: moved(spec.name), argv, ready: moved(spec.ready ?? "") };
 };
 
-/** Without these rates (20/s) its controllers take 4 s longer to start. */
+/** At the default 20 QPS, the controllers take 4 s longer to start. */
 const rates = ["--kube-api-qps=500", "--kube-api-burst=1000"];
 
 export const hasControllerManager = (assets: string): boolean =>

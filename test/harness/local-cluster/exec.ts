@@ -8,7 +8,7 @@ export interface ExecOptions {
   signal?: AbortSignal | undefined;
 }
 
-/** A command that ended with another code than 0. `message` is its last line on stderr. */
+/** A command exited non-zero. `message` is the last line of its stderr. */
 export class ExecError extends Error {
   override readonly name = "ExecError";
   readonly code: number | null;

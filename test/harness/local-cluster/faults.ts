@@ -1,10 +1,10 @@
-/** Something broken on purpose. Healing twice does nothing more. */
+/** An injected fault. Healing is idempotent. */
 export interface Fault extends AsyncDisposable {
   readonly what: string;
   heal(): Promise<void>;
 }
 
-/** The faults that are open, so that `afterEach` can heal them all, the latest first. */
+/** Tracks active faults so that `afterEach` can heal them in reverse order. */
 export class Faults {
   readonly #open = new Set<Fault>();
 
@@ -17,7 +17,7 @@ export class Faults {
     return fault;
   }
 
-  /** Heals everything even if one healing fails, and then throws what failed. */
+  /** Tries to heal every fault, then throws any errors together. */
   async healAll(): Promise<void> {
     const errors: unknown[] = [];
     for (const fault of [...this.#open].toReversed()) await fault.heal().catch((error) => errors.push(error));

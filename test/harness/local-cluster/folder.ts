@@ -16,13 +16,13 @@ const readId = (file: string): ProcessId | undefined => {
   }
 };
 
-/** Who started the lab in `folder`, if that process still lives. */
+/** Returns the process that started this cluster, if it is still running. */
 export const livingOwner = (folder: string): ProcessId | undefined => {
   const owner = readId(ownerFile(folder));
   return owner && alive(owner) ? owner : undefined;
 };
 
-/** Ends what was started in a lab's folder and takes away everything it left on the machine. */
+/** Kills a test cluster's processes and removes its cgroups and files. */
 export const removeLab = async (folder: string): Promise<void> => {
   const pids = path.join(folder, "pids");
   const found = existsSync(pids) ? readdirSync(pids).map((name) => readId(path.join(pids, name))) : [];
@@ -34,10 +34,10 @@ export const removeLab = async (folder: string): Promise<void> => {
   await rm(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
 };
 
-/** Name of the cgroup of the box in `folder`, below each hierarchy. */
+/** Name of a sandbox's cgroup in each hierarchy. */
 export const cgroupOf = (folder: string): string => `fenceline-${path.basename(folder)}`;
 
-/** Removes the labs whose owner is dead. */
+/** Removes test clusters whose owning process has exited. */
 export const removeLeftovers = async (): Promise<void> => {
   const root = labsFolder();
   if (!existsSync(root)) return;
@@ -49,7 +49,7 @@ export const removeLeftovers = async (): Promise<void> => {
   }
 };
 
-/** A folder for a new lab, owned by this process. `id` is random unless a name is wanted. */
+/** Creates a test cluster directory owned by this process. */
 export const makeLabFolder = async (id = randomBytes(4).toString("hex")): Promise<string> => {
   await removeLeftovers();
   const root = labsFolder();

@@ -9,7 +9,7 @@ declare module "vitest" {
   }
 }
 
-/** One cluster with two nodes for all test files of level `nodes`, in the box around this run. */
+/** Starts a two-node cluster in the current sandbox, shared by all test files that run pods. */
 export const setup = async (project: TestProject): Promise<() => Promise<void>> => {
   if (!surroundingBox())
     throw new ClusterError("pods run in a box: npm run cluster -- run npx vitest run --project e2e");

@@ -10,7 +10,7 @@ declare module "vitest" {
   }
 }
 
-/** One cluster for all test files of level `api`, for as long as they run. */
+/** Opens the cluster shared by all test files that need only an API server. */
 export const setup = async (project: TestProject): Promise<() => Promise<void>> => {
   const choice = chooseCluster(process.env);
   forgetStrays();

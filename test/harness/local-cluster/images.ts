@@ -4,15 +4,15 @@ import path from "node:path";
 import { exec } from "./exec.ts";
 
 /**
- * Images that every node has: no registry is ever asked. Our examples name `busybox:1`, which is the same one. A pod serves `/www/index.html` (`hello`) with
- * `httpd -f -p 8080 -h /www`. Names are resolved by `nslookup` alone: where a static busybox asks glibc
- * (`wget`), it crashes.
+ * Images preloaded on every node, so no registry is needed. `busybox:1`, used by the examples, is an alias. `httpd -f
+ * -p 8080 -h /www` serves `hello`. Resolve names only with `nslookup`: static busybox applets that use glibc's
+ * resolver, such as `wget`, crash.
  */
 export const images = { busybox: "localhost/busybox:1", pause: "localhost/pause:1" } as const;
 
 const reproducible = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"];
 
-/** Architecture as images name it. */
+/** OCI architecture name. */
 const architecture = process.arch === "x64" ? "amd64" : process.arch;
 
 interface Image {
@@ -20,7 +20,7 @@ interface Image {
   config: object;
 }
 
-/** Writes images of one layer as a docker archive. `fill` adds to the machine's own static busybox. */
+/** Writes single-layer images as a Docker archive. The layer has the host's static busybox plus files from `fill`. */
 const writeArchive = async (
   target: string,
   fill: (root: string) => Promise<void>,

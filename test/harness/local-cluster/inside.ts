@@ -1,8 +1,8 @@
 /**
- * Run by pod.ts in the network of a pod, where this machine has Node and the pod may have nothing:
+ * pod.ts runs this with the host's Node in a pod's network namespace, because the pod may have no tools:
  *
- *     node inside.ts ask URL                prints the answer as JSON: { status, body }
- *     node inside.ts tell PORT EXPRESSION   has the process whose inspector is open there evaluate it
+ *     node inside.ts ask URL                prints the response as JSON: { status, body }
+ *     node inside.ts tell PORT EXPRESSION   evaluates the expression through the inspector on PORT
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -12,7 +12,7 @@ const ask = async (url: string): Promise<void> => {
   console.log(JSON.stringify({ status: answer.status, body: text === "" ? null : JSON.parse(text) }));
 };
 
-/** It opens a moment after the signal that asks for it. */
+/** Polls for the inspector, which opens shortly after SIGUSR1. */
 const findInspector = async (port: string): Promise<string> => {
   const inspector = `http://127.0.0.1:${port}/json/list`;
   for (let tries = 1; ; tries += 1) {

@@ -11,14 +11,14 @@ import { removeLab } from "./folder.ts";
 import { Pki } from "./pki.ts";
 import { freePorts } from "./ports.ts";
 
-/** A lab as plain data. It is also kept in the lab's folder as `lab.json`. */
+/** Serializable state of a test cluster, also saved in its directory as `lab.json`. */
 export interface LabState {
   access: ClusterAccess;
   folder: string;
   tethered: boolean;
   etcd: ComponentSpec;
   apiserver: ComponentSpec;
-  /** Controller manager, scheduler, DNS: what watches the API server. In their order of start. */
+  /** API server clients in start order: controller manager, scheduler and DNS. */
   clients: ComponentSpec[];
 }
 
@@ -31,14 +31,14 @@ export class Etcd extends Component {
   readonly #above: () => Component[];
   #snapshots = 0;
 
-  /** `above` are the components that read etcd, in their order of start. */
+  /** `above` returns the components that depend on etcd, in start order. */
   constructor(spec: ComponentSpec, at: Surroundings, above: () => Component[]) {
     super(spec, at);
     this.#folder = at.folder;
     this.#above = above;
   }
 
-  /** Copies the data while etcd stands still (about 0.1 s). */
+  /** Copies the data while etcd is paused (about 0.1 s). */
   async snapshot(): Promise<Snapshot> {
     const target = path.join(this.#folder, `snapshot-${++this.#snapshots}`) as Snapshot;
     const pause = await this.pause();
@@ -51,8 +51,8 @@ export class Etcd extends Component {
   }
 
   /**
-   * What an operator does after a disaster: everything stops, the old data is put in place, everything starts.
-   * resourceVersion goes back, and a watch from a higher one is deaf.
+   * Stops the control plane, restores the snapshot and restarts. The resourceVersion decreases, so a watch from a
+   * higher version receives no events.
    */
   async restore(snapshot: Snapshot): Promise<void> {
     const above = this.#above().filter((component) => component.running);
@@ -76,12 +76,12 @@ export interface ApiServer {
   readonly kubeconfig: string;
 }
 
-/** A cluster of our own: it may be broken in every way. */
+/** A disposable local cluster that tests may disrupt. */
 export class Lab extends Cluster implements AsyncDisposable {
   readonly state: LabState;
   readonly etcd: Etcd;
   readonly apiserver: Component;
-  /** Controller manager, scheduler and DNS, as far as they run here. */
+  /** Controller manager, scheduler and DNS, if this cluster runs them. */
   readonly clients: readonly Component[];
   protected readonly surroundings: Surroundings;
   readonly #pki: Pki;
@@ -122,7 +122,7 @@ export class Lab extends Cluster implements AsyncDisposable {
     if (this.access.controllers) await this.untilServiceAccount("default");
   }
 
-  /** Starts it. If that fails, its logs are kept, nothing else is left, and the error says where they are. */
+  /** Starts the cluster. On failure, removes everything except the logs and reports their location. */
   async startOrExplain(): Promise<void> {
     try {
       await this.start();
@@ -134,7 +134,7 @@ export class Lab extends Cluster implements AsyncDisposable {
     }
   }
 
-  /** GET from the API server, as administrator: what is asked again and again need not start a kubectl each time. */
+  /** Sends a GET as the administrator. Cheaper than kubectl for polling. */
   async get(path: string): Promise<string> {
     this.#connections ??= new Agent({ connect: administrator(this.folder) });
     const answer = await request(new URL(path, this.server), { dispatcher: this.#connections });
@@ -168,12 +168,12 @@ export class Lab extends Cluster implements AsyncDisposable {
     return this.#pki.kubeconfig(kubeconfigFile(this.folder, name), this.server, certificate);
   }
 
-  /** Heals every fault that is still open: for `afterEach`. */
+  /** Heals all active faults. Use in `afterEach`. */
   heal(): Promise<void> {
     return this.surroundings.faults.healAll();
   }
 
-  /** Copies logs, events and pods' states to a folder that outlives the lab, and returns it. */
+  /** Saves logs, events and pod states to a directory that outlives the cluster, and returns its path. */
   async collect(name: string): Promise<string> {
     const target = path.join(failureFolder(), name.replaceAll(/[^\w.-]+/g, "_").slice(0, 120));
     cpSync(path.join(this.folder, "logs"), target, { recursive: true });

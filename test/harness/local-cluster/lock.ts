@@ -5,8 +5,8 @@ import path from "node:path";
 import { ClusterError } from "./config.ts";
 
 /**
- * Runs `work` while no other process holds the lock `file`. The kernel holds it (flock) for a helper process
- * that ends when its input closes, so the lock is free the moment its owner is dead, however it died.
+ * Runs `work` under an exclusive lock on `file`. A helper process holds the flock and exits when its stdin closes, so
+ * the lock is released even if this process is killed.
  */
 export const withLock = async <T>(file: string, work: () => Promise<T>, onWait?: () => void): Promise<T> => {
   await mkdir(path.dirname(file), { recursive: true });

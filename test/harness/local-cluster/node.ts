@@ -13,10 +13,10 @@ import { writeImages } from "./images.ts";
 import type { Pki } from "./pki.ts";
 import { type ProcessId, ended, identify, signal, until } from "./process.ts";
 
-/** Address of the box on the network of the nodes. */
+/** The sandbox's address on the node network. */
 export const boxAddress = "172.30.0.1";
 
-/** What all nodes of one lab share. */
+/** State shared by all nodes of a test cluster. */
 export interface NodesHome {
   lab: string;
   assets: string;
@@ -44,18 +44,18 @@ export class Node {
     return `172.30.0.1${this.number}`;
   }
 
-  /** The node's cgroup, relative to each hierarchy of the box. */
+  /** The node's cgroup, relative to each hierarchy in the sandbox. */
   get cgroup(): string {
     return `${cgroupOf(this.#home.lab)}/${this.name}`;
   }
 
-  /** Pulls the cable: nothing in or out, everything on it runs on. */
+  /** Disconnects the node's network while its processes keep running. */
   async cut(): Promise<Fault> {
     await this.#link("down");
     return this.#home.faults.add(`${this.name} cut`, () => this.#link("up"));
   }
 
-  /** A firewall of the control plane's: what it sends through this node to this port of a pod is dropped. */
+  /** Drops control plane traffic through this node to the given pod port, as a firewall would. */
   async closePort(port: number): Promise<Fault> {
     const rule = `FORWARD --source ${boxAddress} --protocol tcp --destination-port ${port} --jump DROP`.split(
       " ",
@@ -66,7 +66,7 @@ export class Node {
     );
   }
 
-  /** Stops every process on it, as a stalled virtual machine. */
+  /** Freezes every process on the node, like a stalled VM. */
   async freeze(): Promise<Fault> {
     await setFrozen(this.cgroup, true);
     return this.#home.faults.add(`${this.name} frozen`, () => this.thaw());
@@ -76,7 +76,7 @@ export class Node {
     return setFrozen(this.cgroup, false);
   }
 
-  /** Ends everything on it at once. Its disk stays. Healing boots it and waits until it is Ready. */
+  /** Kills every process on the node and keeps its disk. Healing boots the node and waits until it is Ready. */
   async powerOff(): Promise<Fault> {
     const id = this.#process;
     if (id) {
@@ -97,7 +97,7 @@ export class Node {
     await rm(path.join(this.#folder, name));
   }
 
-  /** Starts it, on the disk it has. */
+  /** Boots the node from its existing disk. */
   async boot(): Promise<void> {
     const { lab, assets, count } = this.#home;
     const log = openSync(path.join(lab, "logs", `${this.name}.log`), "a");
@@ -114,7 +114,7 @@ export class Node {
     writeFileSync(this.#pidFile, JSON.stringify(id));
     await untilIsolated(id);
     const link = `n${this.number}`;
-    await exec("ip", ["link", "delete", link]).catch(() => undefined); // of an earlier life
+    await exec("ip", ["link", "delete", link]).catch(() => undefined); // left by a previous boot
     await exec("ip", ["link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", String(id.pid)]);
     await exec("ip", ["link", "set", link, "master", "fl0", "up"]);
     await exec("ip", ["route", "replace", `10.244.${this.number}.0/24`, "via", this.address]);
@@ -122,12 +122,12 @@ export class Node {
     if (this.number === 1) await exec("ip", ["route", "replace", "10.96.0.0/16", "via", this.address]);
   }
 
-  /** Waits until the API says that it is Ready (at most 60 s). */
+  /** Waits up to 60 s for Ready=True. */
   async untilReady(): Promise<void> {
     await this.#untilCondition("True", 60_000);
   }
 
-  /** Waits until the API no longer says that it is Ready (at most 60 s). */
+  /** Waits up to 60 s for Ready=Unknown. */
   async untilNotReady(): Promise<void> {
     await this.#untilCondition("Unknown", 60_000);
   }
@@ -146,7 +146,6 @@ export class Node {
       : undefined;
   }
 
-  /** Runs a program on it. */
   /** Runs a command in the node's namespaces. */
   async run(...command: string[]): Promise<void> {
     const id = this.#process;
@@ -171,7 +170,7 @@ export class Node {
     );
   }
 
-  /** Makes its disk. */
+  /** Creates the node's directories, credentials, configuration and images. */
   async prepare(pki: Pki, server: string): Promise<void> {
     for (const folder of [
       "run",
@@ -227,7 +226,7 @@ const kubeletConfiguration = {
   authorization: { mode: "Webhook" },
   tlsCertFile: "/run/node/serving.crt",
   tlsPrivateKeyFile: "/run/node/serving.key",
-  // The defaults evict pods and images from a machine whose disk is merely full.
+  // The default thresholds would evict pods and images on a host with a nearly full disk.
   evictionHard: { "memory.available": "100Mi", "nodefs.available": "1%", "imagefs.available": "1%" },
   imageGCHighThresholdPercent: 100,
   imageGCLowThresholdPercent: 99,

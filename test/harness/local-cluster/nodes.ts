@@ -28,7 +28,7 @@ export interface NodesState extends LabState {
   nodes: number;
 }
 
-/** A cluster with nodes, in the box around this process. */
+/** A cluster with nodes, running in the current sandbox. */
 export class NodesLab extends Lab {
   declare readonly state: NodesState;
   readonly nodes: readonly Node[];
@@ -79,7 +79,7 @@ const quickFlags: Required<ComponentFlags> = {
   controllerManager: ["--node-monitor-grace-period=6s", "--node-monitor-period=1s"],
 };
 
-/** Level `nodes`: control plane, DNS and nodes that run pods. Call it in a box (see `runInBox`). */
+/** Starts a control plane, DNS and nodes. Must run in a sandbox (see `runInBox`). */
 export const startNodes = async ({ nodes = 1, flags = {}, id }: NodesOptions = {}): Promise<NodesLab> => {
   if (!surroundingBox())
     throw new ClusterError("pods run in a box only: start this with npm run cluster -- run COMMAND");

@@ -3,12 +3,12 @@ import { mkdir, readFile, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { exec } from "./exec.ts";
 
-/** Everything openssl would otherwise take from the machine's own configuration. */
+/** Minimal configuration that keeps openssl from reading the host's. */
 const opensslConfig = "[req]\ndistinguished_name = subject\n[subject]\n";
 
 const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
 
-/** Escapes what separates the parts of a subject on openssl's command line. */
+/** Escapes separators in an openssl subject argument. */
 const escaped = (text: string) => text.replaceAll(/[\\/+]/g, "\\$&");
 
 const subject = (user: string, groups: readonly string[]) =>
@@ -21,7 +21,7 @@ export interface Certificate {
   key: string;
 }
 
-/** One certificate authority in one folder, good for a month. */
+/** A CA stored in one directory, valid for 30 days. */
 export class Pki {
   readonly #folder: string;
   readonly caFile: string;
@@ -62,7 +62,7 @@ export class Pki {
     return this.files(file);
   }
 
-  /** A new key, and the request that somebody else may sign it (PEM). */
+  /** Generates a key and returns its certificate signing request (PEM). */
   async request(file: string, user: string, groups: readonly string[]): Promise<string> {
     await writeFile(this.#config, opensslConfig);
     const { key } = this.files(file);
@@ -77,7 +77,7 @@ export class Pki {
     };
   }
 
-  /** Writes a kubeconfig that holds everything it needs. Its one context is called `lab`. */
+  /** Writes a self-contained kubeconfig with the single context `lab`. */
   async kubeconfig(target: string, server: string, client: Certificate): Promise<string> {
     const config = {
       apiVersion: "v1",

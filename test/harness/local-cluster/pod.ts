@@ -8,17 +8,17 @@ import type { Fault, Faults } from "./faults.ts";
 import { until } from "./process.ts";
 
 export interface CutOptions {
-  /** Addresses or networks that it can no longer reach, nor be reached by. Default: all. */
+  /** Addresses or CIDRs to block in both directions. Default: all. */
   to?: readonly string[];
 }
 
-/** What a server in a pod answered. */
+/** HTTP response from a server in a pod. */
 export interface PodAnswer {
   status: number;
   body: Record<string, unknown> | null;
 }
 
-/** A pod on a node of the lab: as this object is made anew, so is the pod looked up. */
+/** Injects faults into a pod. Each operation looks the pod up by name. */
 export class PodHandle {
   readonly namespace: string;
   readonly name: string;
@@ -39,7 +39,7 @@ export class PodHandle {
     this.#nodeCgroup = at.nodeCgroup;
   }
 
-  /** Stops all its processes. The API goes on to say that it runs. */
+  /** Freezes the pod's processes. Its status remains Running. */
   async freeze(): Promise<Fault> {
     const cgroup = await this.#cgroup();
     await setFrozen(cgroup, true);
@@ -50,12 +50,12 @@ export class PodHandle {
     await setFrozen(await this.#cgroup(), false);
   }
 
-  /** Sends a signal to a container's process. By default it ends it, as the kernel does when memory runs out. */
+  /** Signals a container's process. The default SIGKILL simulates an OOM kill. */
   async kill(container: string, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
     process.kill(await this.#process(container), signal);
   }
 
-  /** Leaves these containers a thousandth of a processor. */
+  /** Throttles these containers to 1m CPU. */
   async starve(...containers: readonly string[]): Promise<Fault> {
     const cgroups = await Promise.all(containers.map((container) => this.#container(container)));
     const undo = cgroups.map(starve);
@@ -71,8 +71,8 @@ export class PodHandle {
   }
 
   /**
-   * Has the main thread of a container's Node process do this next, whatever it was written for. Its inspector stays
-   * open, as closing one that was just used can crash Node: two containers of a pod need an `--inspect-port` each.
+   * Runs `statements` on the main thread of a container's Node process. The inspector stays open because closing it
+   * right after use can crash Node, so containers in one pod need distinct `--inspect-port` values.
    */
   async command(container: string, statements: string): Promise<void> {
     const pid = await this.#process(container);
@@ -86,7 +86,7 @@ export class PodHandle {
     return JSON.parse(await this.#inside(await this.#process(container), "ask", url)) as PodAnswer;
   }
 
-  /** A file of a container, as this machine finds it. */
+  /** Returns the host path of a file in a container. */
   async file(container: string, name: string): Promise<string> {
     return path.join(`/proc/${await this.#process(container)}/root`, name);
   }
@@ -124,7 +124,7 @@ export class PodHandle {
     return exec("nsenter", [`--target=${pid}`, "--net", process.execPath, script, ...args]);
   }
 
-  /** The cgroup of a container. That it runs is told by the API a moment later. */
+  /** Finds a container's cgroup. Polls because the pod status lags behind the container's start. */
   #container(container: string): Promise<string> {
     const args = ["get", "pod", this.name, "-n", this.namespace, "-o", "json"];
     const look = async () => {

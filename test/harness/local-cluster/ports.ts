@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import net from "node:net";
 
-/** Ports for outgoing connections begin here; one of those could be taken while a component is down. */
+/** Start of the ephemeral port range. An outgoing connection could take such a port while a component is down. */
 const firstEphemeral = () =>
   Number(readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8").split(/\s/)[0]);
 

@@ -1,4 +1,4 @@
-/** Builds what test clusters are made of, where it is not there yet: for a process that runs beside other work. */
+/** Builds any missing test cluster binaries. Intended to run in the background. */
 import { findAssets } from "./api.ts";
 import { buildTools } from "./build.ts";
 

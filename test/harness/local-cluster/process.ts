@@ -2,12 +2,12 @@ import { readFileSync, readdirSync, readlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ClusterError } from "./config.ts";
 
-/** A process as it is known from outside: a pid alone is reused, with its start time it is not. */
+/** Identifies a process by PID and start time, because PIDs are reused. */
 export interface ProcessId {
   pid: number;
   /** Start time in clock ticks since boot: field 22 of /proc/PID/stat. */
   start: string;
-  /** The pid namespace in which `pid` has its meaning. */
+  /** The PID namespace that `pid` belongs to. */
   namespace: string;
 }
 
@@ -28,7 +28,7 @@ export const identify = (pid: number): ProcessId | undefined => {
   return found && { pid, start: found.start, namespace: namespace() };
 };
 
-/** A dead process whose other threads still end keeps its sockets open. */
+/** A zombie process keeps its sockets open until its remaining threads exit. */
 const hasThreads = (pid: number) => {
   try {
     return readdirSync(`/proc/${pid}/task`).length > 1;
@@ -37,7 +37,7 @@ const hasThreads = (pid: number) => {
   }
 };
 
-/** A process of another pid namespace cannot be judged from here, and counts as alive. */
+/** A process in another PID namespace cannot be inspected and is assumed to be alive. */
 export const alive = (id: ProcessId): boolean => {
   if (id.namespace !== namespace()) return true;
   const found = stat(id.pid);
@@ -50,11 +50,11 @@ export const signal = (id: ProcessId, name: NodeJS.Signals): void => {
   try {
     process.kill(id.pid, name);
   } catch {
-    // ended in between
+    // The process has already exited.
   }
 };
 
-/** Waits until `probe` returns something, and fails with `what` at the deadline. */
+/** Polls until `probe` returns a value. On timeout, throws an error that names `what`. */
 export const until = async <T>(
   what: string,
   timeoutMs: number,

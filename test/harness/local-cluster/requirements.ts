@@ -6,18 +6,15 @@ import { clientPrograms, serverPrograms } from "../postgres-servers/installed.ts
 import { exec } from "./exec.ts";
 import { chooseCluster } from "./which.ts";
 
-/**
- * What is to run: etcd and API server (`api`), nodes with pods too, in a box of their own (`nodes`), or all tests of a
- * level, which may ask for more.
- */
+/** Selects prerequisites for a control plane (`api`), a sandboxed cluster with nodes (`nodes`), or a test level. */
 export type Purpose = "api" | "nodes" | "cluster" | "e2e" | "postgres" | "sdk" | "model";
 
-/** Something this machine lacks. */
+/** A missing prerequisite. */
 export interface Missing {
   name: string;
   /** One sentence: why it is needed, or what is wrong. */
   reason: string;
-  /** Debian packages that bring it; empty if no package does. */
+  /** Debian packages that provide it, if any. */
   packages: readonly string[];
 }
 
@@ -62,7 +59,7 @@ const programs: Record<Purpose, readonly (readonly [program: string, use: string
     ],
   };
 
-/** Any version that is supported will do; Debian names folders and packages after it. */
+/** Accepts any supported PostgreSQL version. Debian includes the version in directory and package names. */
 const missingPostgres = (find: () => string, reason: string, debianPackage: string): Missing[] => {
   try {
     find();
@@ -76,7 +73,7 @@ const missingServer = (): Missing[] =>
 const missingClient = (): Missing[] =>
   missingPostgres(clientPrograms, "psql asks a database", "postgresql-client-15");
 
-/** Debian packages that all levels need, for whoever sets a machine up. */
+/** Debian packages required to run every test level. */
 export const allPackages = (): string[] => [
   ...new Set([
     ...Object.values(programs)
@@ -115,7 +112,7 @@ const missingBuilder = async (): Promise<Missing[]> => {
   }
 };
 
-/** Can this process make namespaces and cgroups? Tried, since rights depend on more than being root. */
+/** Tries to create namespaces and cgroups, because even root may lack the privileges. */
 const missingRights = async (): Promise<Missing[]> => {
   if (process.getuid?.() !== 0)
     return [fact("root", "pods need root: network, mounts and cgroups of their own")];
@@ -148,7 +145,7 @@ const missingRights = async (): Promise<Missing[]> => {
   return found;
 };
 
-/** Everything that this machine lacks for it; empty when it can run. */
+/** Lists the prerequisites that this machine lacks for `purpose`. */
 export const missing = async (purpose: Purpose): Promise<Missing[]> => {
   if (process.platform !== "linux" || !existsSync("/proc/self/stat"))
     return [fact("linux", "the test cluster runs on Linux alone")];
@@ -160,12 +157,12 @@ export const missing = async (purpose: Purpose): Promise<Missing[]> => {
     ...missingPrograms("api"),
     ...(builds ? await missingBuilder() : []),
     ...(withNodes ? [...missingPrograms("nodes"), ...(await missingRights())] : []),
-    // A server comes with npm, its clients do not.
+    // npm provides a PostgreSQL server but not its client programs.
     ...(purpose === "cluster" || purpose === "e2e" ? [...missingPrograms(purpose), ...missingClient()] : []),
   ];
 };
 
-/** One line for people. */
+/** Formats missing prerequisites as one line. */
 export const describeMissing = (found: readonly Missing[]): string => {
   const packages = [...new Set(found.flatMap((item) => item.packages))];
   const install = packages.length > 0 ? ` (on Debian: apt-get install ${packages.join(" ")})` : "";

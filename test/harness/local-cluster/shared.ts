@@ -4,8 +4,8 @@ import { Lab } from "./lab.ts";
 import { NodesLab } from "./nodes.ts";
 
 /**
- * The one cluster of this run, shared by all test files: take a fresh `namespace()` per test, and do not break
- * it. On failure of a test its logs and events are kept. To break a control plane, start your own.
+ * The cluster shared by all test files. Use a new `namespace()` per test. Logs and events are saved when a test fails.
+ * Tests that disrupt the control plane must start their own cluster.
  */
 export const sharedCluster = (): Cluster => {
   const { access, lab } = inject("cluster");
@@ -16,8 +16,8 @@ export const sharedCluster = (): Cluster => {
 };
 
 /**
- * The one cluster with two nodes of this run (level `nodes`). Test files run one after the other. Tests of one file may
- * run at the same time: each heals its own faults, by `await using`, and what is left is healed at the end of the file.
+ * The shared two-node cluster. Test files run sequentially, but tests within a file may be concurrent, so each heals
+ * its own faults with `await using`. Remaining faults are healed after the file.
  */
 export const sharedNodes = (): NodesLab => {
   const lab = new NodesLab(inject("nodes"));
@@ -26,7 +26,7 @@ export const sharedNodes = (): NodesLab => {
   return lab;
 };
 
-/** Keeps logs, events and pod states of a lab whenever a test of this file fails, and prints where. */
+/** Saves cluster logs, events and pod states when a test in this file fails, and prints their location. */
 export const collectOnFailure = (lab: () => Lab | undefined): void => {
   beforeEach(({ task, onTestFailed }) => {
     onTestFailed(async () => {

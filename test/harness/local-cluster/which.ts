@@ -8,14 +8,14 @@ import { ExecError, exec } from "./exec.ts";
 import { makeLabFolder, removeLab } from "./folder.ts";
 import type { LabState } from "./lab.ts";
 
-/** Which cluster the tests use. Nothing else in the environment or in HOME can name one. */
+/** The cluster that tests use. KUBECONFIG and ~/.kube/config never affect the choice. */
 export type Choice =
   | { kind: "named"; kubeconfig: string; context: string }
   | { kind: "assets"; assets: string }
   | { kind: "kind" }
   | { kind: "build" };
 
-/** A cluster a person names must carry this label on its namespace kube-system. */
+/** A user-supplied cluster must have this label on its kube-system namespace. */
 const testLabel = { key: "fenceline.dev/test-cluster", value: "yes" } as const;
 
 export const chooseCluster = (env: NodeJS.ProcessEnv): Choice => {
@@ -35,10 +35,10 @@ export const chooseCluster = (env: NodeJS.ProcessEnv): Choice => {
   return env["FENCELINE_TEST_KIND"] === "1" ? { kind: "kind" } : { kind: "build" };
 };
 
-/** A cluster that is up, as plain data, and how to end it. */
+/** A running cluster's serializable state and cleanup function. */
 export interface Opened {
   access: ClusterAccess;
-  /** Only for a cluster of our own. */
+  /** Set only for a cluster run from local binaries. */
   lab?: LabState;
   close: () => Promise<void>;
 }
@@ -118,7 +118,7 @@ const openKind = async (): Promise<Opened> => {
   return { access, close: end };
 };
 
-/** kubectl of the assets or of the machine, else the built one. It is always told file and context. */
+/** Finds kubectl in KUBEBUILDER_ASSETS or PATH, or builds it. Callers always pass the kubeconfig and context. */
 const findKubectl = async (): Promise<string> => {
   const assets = process.env["KUBEBUILDER_ASSETS"];
   if (assets) return path.join(assets, "kubectl");

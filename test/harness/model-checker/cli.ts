@@ -1,4 +1,4 @@
-/** `npm run model`: checks the whole model and every removal, and writes docs/development/model/README.md. */
+/** `npm run model` checks every scenario and rule removal, and writes docs/development/model/README.md. */
 import { writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { page, removedLine, rules, wholeLine } from "./page.ts";

@@ -2,7 +2,7 @@ import { readFile } from "node:fs/promises";
 import { modelFile, type Verdict } from "./spin.ts";
 import type { Removal, Scenario } from "./scenarios.ts";
 
-/** Every rule of the model and what it says, in its order. */
+/** The model's rule names and descriptions, in source order. */
 export const rules = async (): Promise<Map<string, string>> =>
   new Map(
     [...(await readFile(modelFile, "utf8")).matchAll(/^#define ([a-z_]+) \d+ +\/\* (.+) \*\/$/gm)].map(
@@ -10,7 +10,7 @@ export const rules = async (): Promise<Map<string, string>> =>
     ),
   );
 
-/** The line of the page for a rule that was removed. */
+/** Formats the table row for a removed rule. */
 export const removedLine = ({ rule, search }: Removal, says: string, { broken, states }: Verdict): string => {
   if (broken === undefined) throw new Error(`nothing breaks without ${rule} in ${states} states`);
   const { invariant, steps } = broken;
@@ -23,7 +23,7 @@ const shown = (scenario: Scenario): string =>
     .map(([name, value]) => `${name}=${value}`)
     .join(" ");
 
-/** The line of the page for a scenario in which nothing broke. */
+/** Formats the table row for a scenario without violations. */
 export const wholeLine = (scenario: Scenario, { broken, states }: Verdict): string => {
   if (broken !== undefined)
     throw new Error(`${scenario.name}: ${broken.invariant} breaks in ${broken.steps} steps`);

@@ -1,30 +1,30 @@
-/** Which bounds and faults the model is checked within, and which rules it is checked without. */
+/** Bounds, faults and rule removals for model checking. */
 
-/** Counts, and switches of 0 or 1, as the model names them. */
+/** The model's preprocessor constants: counts and 0/1 flags. */
 export interface Bounds {
   ATTEMPTS: number;
   REPLICAS: number;
-  /** Over all replicas. */
+  /** Total across all replicas. */
   REQUESTS: number;
   /** Tokens that one write of the sequence reserves. */
   BLOCK: number;
-  /** Renewals and releases too. */
+  /** Enables renewals and releases. */
   KEEP: number;
-  /** Commits whose answer, or request, gets lost. */
+  /** Commits whose request or response is lost. */
   LOSSES: number;
-  /** A boundary with `advance: OnGrant`; else none. */
+  /** Enables a boundary with `advance: OnGrant`. */
   BOUNDARY: number;
   /** Deletions of the Lease. */
   DELETES: number;
-  /** A deleted Lease is put back from a copy. */
+  /** Allows a deleted Lease to be recreated from a copy. */
   COPY: number;
-  /** etcd is restored, and nobody notices. */
+  /** Allows an undetected etcd restore. */
   RESTORE: number;
   /** The sequence is deleted. */
   SEQUENCE: number;
-  /** Times that the spec names another boundary. */
+  /** Number of boundary changes in the spec. */
   SWITCHES: number;
-  /** Times that the boundary restarts, or is restored from a copy. */
+  /** Number of boundary restarts or restores. */
   CLOSE: number;
 }
 
@@ -47,7 +47,7 @@ const bounds = (some: Partial<Bounds>): Bounds => ({
 
 export interface Scenario {
   name: string;
-  /** Within these every state is visited. */
+  /** Bounds of the exhaustive search. */
   bounds: Bounds;
   /** The smaller bounds of the ordinary test run. */
   quick: Bounds;
@@ -78,7 +78,7 @@ export const scenarios: readonly Scenario[] = [
 export interface Removal {
   rule: string;
   bounds: Bounds;
-  /** `first`: a shortest way would take too much memory. */
+  /** Use `first` if finding the shortest counterexample needs too much memory. */
   search: "shortest" | "first";
 }
 
@@ -90,7 +90,7 @@ const without = (rule: string, some: Partial<Bounds>, search: Removal["search"] 
 
 const small = { REPLICAS: 1, REQUESTS: 2, BOUNDARY: 1 };
 
-/** Each rule, and the least that it takes to break something without it. */
+/** Each rule, with the smallest bounds at which removing it violates an invariant. */
 export const removals: readonly Removal[] = [
   without("credit_uid", { REPLICAS: 1, DELETES: 1, COPY: 1 }),
   without("reserve_cas", { DELETES: 1, BLOCK: 1 }),

@@ -14,21 +14,21 @@ const memoryMegabytes = 2500;
 
 export interface Verdict {
   states: number;
-  /** Undefined where every state was visited and no invariant broke. */
+  /** Undefined if the exhaustive search found no violation. */
   broken: { invariant: string; steps: number } | undefined;
 }
 
 export interface SearchOptions {
-  /** The rule that is not followed. */
+  /** The rule to disable. */
   removed?: string;
   search?: "shortest" | "first";
-  /** Few states: compiled fast rather than to be fast. */
+  /** Skips compiler optimization, which is faster overall for small searches. */
   quick?: boolean;
 }
 
 const bare = (expression: string) => expression.replaceAll(/[\s()]/g, "");
 
-/** What each assertion of the model stands for, by its expression: the comment behind it says so. */
+/** Maps each assertion's expression to the invariants named in its trailing comment. */
 const invariants = async (): Promise<Map<string, string>> => {
   const source = await readFile(modelFile, "utf8");
   return new Map(
@@ -39,8 +39,8 @@ const invariants = async (): Promise<Map<string, string>> => {
 };
 
 /**
- * Every state within the bounds, or a way to one that breaks an invariant: the shortest one, or with `first` any, which
- * takes less memory. Throws where the search ended early.
+ * Explores all states within the bounds or finds a counterexample: the shortest one, or any one with `first`, which
+ * needs less memory. Throws if the search is incomplete.
  */
 export const check = async (
   bounds: Bounds,

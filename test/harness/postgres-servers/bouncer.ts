@@ -1,4 +1,4 @@
-/** PgBouncer before a test server, in transaction mode. */
+/** Runs PgBouncer in transaction mode in front of a test server. */
 import { spawn } from "node:child_process";
 import { chownSync, closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import net from "node:net";
@@ -21,7 +21,7 @@ const answers = (port: number): Promise<boolean> =>
     socket.once("connect", () => socket.destroy());
   });
 
-/** At most `connections` to the server for each login and database, and any number of clients. */
+/** `connections` is the server pool size per role and database. */
 export const startBouncer = async (
   lab: Lab,
   server: PostgresServer,

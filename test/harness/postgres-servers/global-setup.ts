@@ -8,7 +8,7 @@ declare module "vitest" {
   }
 }
 
-/** One folder and one template for all test files of level `postgres`. */
+/** Creates the directory and data template shared by all `postgres` test files. */
 export const setup = async (project: TestProject): Promise<() => Promise<void>> => {
   const lab = await makeLab(serverPrograms());
   const { folder, programs, template } = lab;

@@ -1,6 +1,6 @@
 /**
- * Where test servers live: one folder for all of them, with a new cluster to copy. PostgreSQL refuses to run as root,
- * so as root everything in it belongs to another user.
+ * Shared directory for test servers, with an initialized data directory to copy. PostgreSQL cannot run as root, so
+ * under root another user owns the files.
  */
 import { execFileSync } from "node:child_process";
 import {
@@ -25,7 +25,7 @@ export interface User {
   gid: number;
 }
 
-/** The user that servers run as: this one, or `postgres` where this one is root, else `nobody`. */
+/** Servers run as the current user or, under root, as `postgres` with `nobody` as the fallback. */
 export const serverUser = (): User => {
   const own = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
   if (own.uid !== 0) return own;
@@ -39,10 +39,10 @@ export const serverUser = (): User => {
   return { uid: Number(uid), gid: Number(gid) };
 };
 
-/** Environment of server programs: nothing of ours can lead them elsewhere. */
+/** Minimal environment, so that inherited PG* variables cannot redirect PostgreSQL programs. */
 export const serverEnvironment = (): NodeJS.ProcessEnv => ({ PATH: process.env["PATH"], LC_ALL: "C.UTF-8" });
 
-/** Runs one program of a server as its user, to its end. Returns what it printed. */
+/** Runs a PostgreSQL program as the server user and returns its output. */
 export const runProgram = (
   program: string,
   args: readonly string[],
@@ -60,7 +60,7 @@ export const runProgram = (
 
 const prefix = "fenceline-postgres-";
 
-/** Folders of processes that died without a chance to clean up. */
+/** Removes directories left by processes that exited without cleaning up. */
 const removeLeftovers = async (): Promise<void> => {
   for (const name of readdirSync(tmpdir()).filter((name) => name.startsWith(prefix))) {
     const folder = path.join(tmpdir(), name);
@@ -68,24 +68,24 @@ const removeLeftovers = async (): Promise<void> => {
       const owner = JSON.parse(readFileSync(path.join(folder, "owner"), "utf8")) as ProcessId;
       if (!alive(owner)) await rm(folder, { recursive: true, force: true });
     } catch {
-      // Being made, or somebody else's.
+      // The directory is still being created or belongs to another user.
     }
   }
 };
 
 export interface Lab {
   folder: string;
-  /** Where `postgres` and `initdb` of its servers are. */
+  /** Directory containing `postgres` and `initdb`. */
   programs: string;
-  /** Data folder of a cluster that was never started. */
+  /** An initialized data directory that has never been started. */
   template: string;
 }
 
-/** What `fenceline dev` would take: nothing is fetched for it. */
+/** Selects the same binaries as `fenceline dev`, without downloading any. */
 const anyPrograms = (): string =>
   findPrograms(machineFolders(process.env["PATH"]), serverUser())?.folder ?? fromNpm(18);
 
-/** A lab, and how to take it away. Its servers end with the processes that started them. */
+/** Creates a disposable directory for test servers. Each server exits with the process that started it. */
 export const makeLab = async (programs = anyPrograms()): Promise<Lab & AsyncDisposable> => {
   await removeLeftovers();
   const folder = mkdtempSync(path.join(tmpdir(), prefix));

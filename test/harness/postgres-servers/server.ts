@@ -1,4 +1,4 @@
-/** A real PostgreSQL server on 127.0.0.1 that dies with its owner, and everything that can happen to one. */
+/** A loopback PostgreSQL server that exits with its parent and supports crashes, backups and failover. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import {
   appendFileSync,
@@ -17,16 +17,16 @@ import { clientPrograms } from "./installed.ts";
 import { type Lab, runProgram, serverEnvironment, serverUser } from "./lab.ts";
 
 export interface ServerOptions {
-  /** Writes reach the disk before they are answered. Off in ordinary tests: nothing there survives a machine anyway. */
+  /** Enables fsync. Off by default, because test data need not survive a host crash. */
   durable?: boolean;
   settings?: Readonly<Record<string, string>>;
-  /** Lines of pg_hba.conf that come before "everybody of this machine is trusted". */
+  /** pg_hba.conf lines that precede the default rules, which trust local connections. */
   access?: readonly string[];
 }
 
 let counter = 0;
 
-/** A data folder of its own: copied while no server runs on `from`. */
+/** Copies a data directory. No server may be running on `from`. */
 const copyOf = (lab: Lab, from: string): string => {
   counter += 1;
   const folder = path.join(lab.folder, `${process.pid}-${counter}`);
@@ -76,7 +76,7 @@ export class PostgresServer {
     return pid;
   }
 
-  /** Folder of psql, pg_dump and their like: of its own major where its programs have them, else the system's. */
+  /** Directory of psql and pg_dump: this major version's if available, otherwise the system's. */
   get clients(): string {
     return existsSync(path.join(this.#lab.programs, "psql")) ? this.#lab.programs : clientPrograms();
   }
@@ -90,7 +90,7 @@ export class PostgresServer {
     const { uid, gid } = serverUser();
     const log = openSync(`${this.folder}.log`, "a");
     const asUser = process.getuid?.() === 0 ? [`--reuid=${uid}`, `--regid=${gid}`, "--clear-groups"] : [];
-    // The server's own way to end everything at once is SIGQUIT.
+    // SIGQUIT triggers PostgreSQL's immediate shutdown, which also ends all backends.
     const child = spawn(
       "setpriv",
       ["--pdeathsig=QUIT", ...asUser, path.join(this.#lab.programs, "postgres"), "-D", this.folder],
@@ -136,7 +136,7 @@ export class PostgresServer {
     await this.start();
   }
 
-  /** The name of a login, its database, and nothing else: a connection string as people write them. */
+  /** Builds a connection URL for a role and database. */
   url(user = "postgres", database = "postgres", password?: string): string {
     const secret = password === undefined ? "" : `:${password}`;
     return `postgres://${user}${secret}@127.0.0.1:${this.port}/${database}?sslmode=disable`;
@@ -144,13 +144,13 @@ export class PostgresServer {
 
   async connect(database = "postgres", user = "postgres", more: ClientConfig = {}): Promise<Client> {
     const client = new Client({ host: "127.0.0.1", port: this.port, user, database, ssl: false, ...more });
-    // A server that ends its sessions is told by the next query as well.
+    // The next query also reports a terminated session.
     client.on("error", () => undefined);
     await client.connect();
     return client;
   }
 
-  /** Statements as the administrator, one connection for all of them. */
+  /** Runs `run` on a single superuser connection. */
   async admin<T>(run: (client: Client) => Promise<T>, database = "postgres"): Promise<T> {
     const client = await this.connect(database);
     try {
@@ -160,13 +160,13 @@ export class PostgresServer {
     }
   }
 
-  /** A folder as it stands: a cold copy, or what a volume snapshot holds. The server must be down. */
+  /** Takes a cold copy of the data directory, like a volume snapshot. The server must be stopped. */
   async copy(options: ServerOptions = this.#options): Promise<PostgresServer> {
     if (this.#child !== undefined) throw new Error("stop the server before its folder is copied");
     return new PostgresServer(this.#lab, copyOf(this.#lab, this.folder), await freePort(), options);
   }
 
-  /** A base backup of the running server; with `standby` it follows this one when it is started. */
+  /** Takes a base backup. With `standby`, the copy replicates from this server once started. */
   async backup(standby: boolean, options: ServerOptions = this.#options): Promise<PostgresServer> {
     counter += 1;
     const folder = path.join(this.#lab.folder, `${process.pid}-${counter}`);
@@ -204,7 +204,7 @@ const freePort = async (): Promise<number> => {
   return port;
 };
 
-/** A new server, running. */
+/** Starts a new server from the template. */
 export const startServer = async (lab: Lab, options: ServerOptions = {}): Promise<PostgresServer> => {
   const server = new PostgresServer(lab, copyOf(lab, lab.template), await freePort(), options);
   await server.start();

@@ -1,9 +1,9 @@
-/** What this machine lacks for tests or a demo, and how it gets it. */
+/** Detects and installs prerequisites for tests and the demo. */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { describeMissing, missing, type Purpose } from "../local-cluster/requirements.ts";
 
-/** True on a build server: `CI` is set to anything but nothing, 0 or false. */
+/** True if `CI` is set to a value other than empty, 0 or false. */
 export const isStrict = (env: NodeJS.ProcessEnv): boolean =>
   !["", "0", "false"].includes(env["CI"]?.toLowerCase() ?? "");
 
@@ -34,7 +34,7 @@ const aptGet = (...args: string[]): boolean =>
     env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
   }).status === 0;
 
-/** Installs what is needed as packages and this machine lacks, naming each as it goes. */
+/** Installs missing Debian packages and reports each one. */
 const install = async (purpose: Purpose, say: (line: string) => void): Promise<void> => {
   const wanted = (await missing(purpose)).filter(({ packages }) => packages.length > 0);
   const names = [...new Set(wanted.flatMap(({ packages }) => packages))];
@@ -45,7 +45,7 @@ const install = async (purpose: Purpose, say: (line: string) => void): Promise<v
     say(`apt-get could not install ${names.join(" ")}: as root, see what it printed above`);
 };
 
-/** Why this machine cannot do it, in one line that ends with what to do; undefined when it can. */
+/** Describes missing prerequisites and the fix in one line. Returns undefined if none are missing. */
 export const lacks = async (
   purpose: Purpose,
   machine: Machine,

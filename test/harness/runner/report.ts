@@ -1,17 +1,17 @@
-/** What became of one step of `npm test`, counted in tests; a step that is no test level counts as one. */
+/** Test counts for one step of `npm test`. A step that is not a test level counts as one test. */
 export interface Result {
   name: string;
   seconds: number;
   passed: number;
   failed: number;
   skipped: number;
-  /** Set when the step could not run at all: why. */
+  /** The reason that the step could not run. */
   notRun?: string;
-  /** Something worth knowing that is no failure. */
+  /** Informational message. */
   note?: string;
 }
 
-/** What vitest's JSON reporter writes, as far as it is read here. */
+/** The fields used from Vitest's JSON report. */
 export interface VitestReport {
   numPassedTests: number;
   numFailedTests: number;
@@ -21,8 +21,8 @@ export interface VitestReport {
 }
 
 /**
- * The counts of one level. A file that breaks before its first test counts as one failure, and so does a run that
- * ends badly although every test passed (an unhandled error, a crash before the report: `report` is undefined).
+ * Counts one level's results. A file that fails before its first test counts as one failure. So does a non-zero exit
+ * without failed tests, such as an unhandled error or a crash that leaves no report.
  */
 export const countsOf = (
   report: VitestReport | undefined,
@@ -40,7 +40,7 @@ export const countsOf = (
   };
 };
 
-/** On a build server nothing may be left out quietly: what was skipped or could not run has failed. */
+/** In CI, skipped tests and steps that could not run count as failures. */
 export const strict = (result: Result): Result => ({
   ...result,
   failed: result.failed + result.skipped + (result.notRun === undefined ? 0 : 1),
@@ -64,7 +64,7 @@ export const exitCode = (results: readonly Result[], levels: readonly string[]):
   return ran && results.length > 0 && sum(results, ({ failed }) => failed) === 0 ? 0 : 1;
 };
 
-/** One line for people. */
+/** Formats a step's result as one line. */
 export const describeResult = ({ name, seconds, passed, failed, skipped, notRun, note }: Result): string => {
   const verdict = failed > 0 ? "FAILED" : passed > 0 ? "ok" : "-";
   const counts = [

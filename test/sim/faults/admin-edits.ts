@@ -1,4 +1,4 @@
-/** Edits of Lease and sequence by people, tools and other clusters, past all rules. */
+/** Unvalidated edits to Leases and sequences by administrators, tools and other clusters. */
 import { leaseName, sequenceName } from "../../../src/api/names.ts";
 import { fencedSequenceKind, leaseKind } from "../../../src/kube/kinds.ts";
 import { type FencedLease, readLease } from "../../../src/kube/leases.ts";
@@ -9,7 +9,7 @@ import { namespace, type Sim, type SimResource } from "../sim.ts";
 
 export type Later = (ms: number, heal: () => void) => void;
 
-/** How long it takes people to see what is wrong. */
+/** Time for an administrator to notice a problem. */
 export const adminDelayMs = 8_000;
 
 export const otherCluster = "another-cluster";
@@ -26,7 +26,7 @@ export const removeLease = async (sim: Sim, resource: SimResource): Promise<void
   await sim.admin.remove(leaseKind, { namespace, name: leaseName(resource.plan.name) }, {});
 };
 
-/** Deleted, and there until its finalizer goes. */
+/** Deletes an object but leaves it terminating on a finalizer. */
 export const removeWithFinalizer = async <T extends KubeObject>({ admin }: Sim, kind: Kind<T>, ref: Ref) => {
   await admin.patch(kind, ref, { metadata: { finalizers: ["example.com/wait"] } });
   await admin.remove(kind, ref, {});
@@ -41,7 +41,7 @@ export const sequenceOf = async ({ admin }: Sim, { key }: SimResource) => {
     : { object: found.object, status: found.object.status };
 };
 
-/** Writes into its status, whatever the rules of the real server say about numbers that fall. */
+/** Updates the sequence status, bypassing the real API server's validation against decreases. */
 export const editSequence = async (sim: Sim, resource: SimResource, change: object) => {
   const found = await sequenceOf(sim, resource);
   if (found === undefined) return;
@@ -58,7 +58,7 @@ export const tamperWithSequence = async (
   const found = await sequenceOf(sim, resource);
   if (found === undefined) return;
   const { name } = found.object.metadata;
-  // Whoever reserves sees it first.
+  // Silence the watches so that a token reservation sees the change first.
   if (how !== "sealed" && how !== "foreign") sim.api.watches.silence();
   switch (how) {
     case "sealed":

@@ -21,7 +21,7 @@ import {
 } from "./admin-edits.ts";
 import { strangerAs, heldBy, callMs, rogueCall, holdShortly } from "./rogue-clients.ts";
 
-/** Before the next word to the boundary somebody raises its mark; `chased` does so a few times. */
+/** Raises the high-water mark externally just before the next advance. `chased` does so repeatedly. */
 const raiseMark = (
   sim: Sim,
   fault: Extract<RareFault, { kind: "mark" }>,
@@ -58,7 +58,7 @@ const raiseMark = (
   void holdShortly(sim, resource, "pod:eager");
 };
 
-/** What else happens while replica `index` is about to tell the boundary. */
+/** Injects a second fault just before replica `index` advances the boundary. */
 const interfere = async (
   sim: Sim,
   resource: SimResource,
@@ -100,7 +100,7 @@ const interfere = async (
   }
 };
 
-/** What lasts is repaired by `after`, or by the end of all faults, whichever comes first. */
+/** Lasting faults are healed through `after` or when fault injection stops, whichever comes first. */
 export const applyRareFault = (sim: Sim, fault: RareFault, after: Later): void => {
   const { api, admin, slots, workers, resources, time } = sim;
   const resource = resources["resource" in fault ? fault.resource : 0];

@@ -13,7 +13,7 @@ import { applyRareFault } from "./apply-rare.ts";
 import type { Fault } from "../plan.ts";
 import { isGrant, namespace, type Sim, type SimResource } from "../sim.ts";
 
-/** Snapshots of what can be put back, taken every so often. */
+/** Periodic snapshots of the API server and boundaries. */
 export interface Backups {
   take(): void;
   api(backMs: number): Snapshot | undefined;
@@ -46,7 +46,7 @@ export const makeBackups = ({ time, api, resources }: Sim): Backups => {
 
 type Heal = () => void;
 
-/** A Lease that we do not read as ours we leave alone: people have to take it away. */
+/** Simulates an administrator deleting an unrecognized Lease, which Fenceline never modifies. */
 const removeForeign = async (sim: Sim, resource: SimResource) => {
   const name = leaseName(resource.plan.name);
   const found = await sim.admin.get(leaseKind, { namespace, name });
@@ -55,7 +55,7 @@ const removeForeign = async (sim: Sim, resource: SimResource) => {
   if (!view.ours || view.format > leaseFormat) await removeLease(sim, resource);
 };
 
-/** To the protocol the same as a deletion: what a Lease grants that was made anew, it grants to nobody. */
+/** Recreates the Lease from a backup. The new UID invalidates its grant, so this is equivalent to a deletion. */
 const putBack = async (
   sim: Sim,
   resource: SimResource,
@@ -77,10 +77,10 @@ const bareWrite = async (boundary: DurableBoundary | undefined) => {
   if (typeof entered === "object") boundary?.commit(entered);
 };
 
-/** How long a trigger waits for its moment. */
+/** How long a trigger stays armed. */
 const armedMs = 20_000;
 
-/** Makes it happen: now, or at the moment that its trigger waits for. */
+/** Injects a fault immediately, or when its trigger fires. */
 export const applyFault = (
   sim: Sim,
   backups: Backups,
@@ -108,7 +108,7 @@ export const applyFault = (
   after(armedMs, () => slot.hooks.delete(hook));
 };
 
-/** What lasts is repaired by `after`, or by the end of all faults, whichever comes first. */
+/** Lasting faults are healed through `after` or when fault injection stops, whichever comes first. */
 const applyNow = (
   sim: Sim,
   backups: Backups,
@@ -146,7 +146,7 @@ const applyNow = (
         api: sim.apiLink,
       }[fault.on];
       const heal = link?.add(fault.trouble);
-      // Nobody listens: watches break as well.
+      // An API server outage also disconnects watches.
       if (fault.on === "api" && fault.trouble.refused === true) api.watches.cut();
       return after(fault.forMs, () => heal?.());
     }
@@ -249,7 +249,7 @@ const applyNow = (
     case "roll":
       return sim.roll(fault.index);
     case "second-leader":
-      // Until the next renewal of the one that led.
+      // Two replicas can lead until the old leader's next renewal.
       return void admin.remove(leaseKind, { namespace: systemNamespace, name: leaderLease }, {});
     default:
       return applyRareFault(sim, fault, after);

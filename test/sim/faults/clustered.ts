@@ -1,6 +1,6 @@
 /**
- * Few parties, close together: the same call at two replicas, messages that overtake each other by seconds, connections
- * that break, and the same kind of misfortune over and over. What takes three things within one moment happens here.
+ * Dense fault plans with few participants: duplicated calls, reordered messages, connection resets and repeated related
+ * faults. These find bugs that need several events to coincide.
  */
 import type { Dice } from "../dice.ts";
 import type { Fault, Plan, ResourcePlan, WorkerPlan } from "../plan.ts";
@@ -43,7 +43,7 @@ const crashed: MakeFault = (dice, atMs) => ({
   index: dice.int(0, replicas - 1),
   restartMs: dice.int(50, 500),
 });
-/** Of what people want; and not the first one, which leads: without it nobody is granted anything. */
+/** Silences a follower's FencedResource watch. Silencing the leader's would block all grants. */
 const deaf = (_dice: Dice, atMs: number): Fault => ({
   atMs,
   kind: "watches",
@@ -52,7 +52,7 @@ const deaf = (_dice: Dice, atMs: number): Fault => ({
   of: "fencedresources",
 });
 
-/** As one that is reached for the first time. */
+/** Slows the boundary, as on a first connection. */
 const sluggish: MakeFault = (dice, atMs) => ({
   atMs,
   kind: "trouble",
@@ -63,8 +63,8 @@ const sluggish: MakeFault = (dice, atMs) => ({
 });
 
 /**
- * One replica stands still before a write of the Lease that never arrives, while people name another place; the other one
- * serves the same call, and stands still before its word to that place.
+ * One replica stalls before a Lease write that is then lost, while the spec changes boundary. The other replica serves
+ * the same call and stalls before advancing the new boundary.
  */
 const crossed: MakeFault = (dice, atMs) => {
   const hold = { of: "grants" as const, late: false, holdMs: dice.int(200, 1_500) };
@@ -78,7 +78,7 @@ const crossed: MakeFault = (dice, atMs) => {
   ];
 };
 
-/** The Lease is put back as it is, just when a grant was written of which no answer tells. */
+/** Recreates the Lease with the same content just after a grant whose response is lost. */
 const swapped: MakeFault = (dice, atMs) => {
   const index = dice.int(0, replicas - 1);
   const trigger = {
@@ -92,7 +92,7 @@ const swapped: MakeFault = (dice, atMs) => {
   return { atMs, kind: "put-back", resource, backMs: 0, forced: false, trigger };
 };
 
-/** A Lease that is made late: another one was made, and granted, and is deleted just before. */
+/** Delays a Lease creation until another Lease has been created, granted and deleted. */
 const madeLate: MakeFault = (dice, atMs) => {
   const holdMs = dice.int(100, 5_000);
   const trigger = { index: 1, when: "there", of: "makes", holdMs, late: true, reset: false } as const;
@@ -102,7 +102,7 @@ const madeLate: MakeFault = (dice, atMs) => {
   ];
 };
 
-/** Closed again, while somebody is still about to open it for the time before. */
+/** Closes the boundary again while a reopen for the previous closure is in flight. */
 const openedLate: MakeFault = (dice, atMs) => {
   const trigger = {
     index: 1,
@@ -119,7 +119,7 @@ const openedLate: MakeFault = (dice, atMs) => {
   ];
 };
 
-/** A copy of the time before people named another place, where one replica has not heard of that. */
+/** Restores a Lease from before a boundary change that one replica has not observed. */
 const forgotten: MakeFault = (dice, atMs) => {
   const laterMs = dice.int(200, 1_000);
   const trigger = {
@@ -139,9 +139,9 @@ const forgotten: MakeFault = (dice, atMs) => {
 };
 
 interface Cluster {
-  /** Who leads: two where what one of them does late is the danger. */
+  /** Number of concurrent leaders. Use two to test delayed controller operations. */
   leaders: number;
-  /** The longest time in which nothing happens: a Lease made anew is free only after a while. */
+  /** Maximum gap between faults. A recreated Lease needs time to become available. */
   restMs: number;
   boundary: [ResourcePlan["boundary"], ...ResourcePlan["boundary"][]];
   makers: [MakeFault, ...MakeFault[]];
@@ -171,7 +171,7 @@ const clusters: [Cluster, ...Cluster[]] = [
 
 const firstMs = 400;
 
-/** Half of them follow at once, as one misfortune leads to the next. */
+/** Draws a series of faults. Most follow in quick succession, like a cascading failure. */
 const series = (dice: Dice, { makers, restMs }: Cluster): Fault[] => {
   let atMs = firstMs;
   const all = dice.many(dice.int(8, 16), (): Fault | Fault[] => {
@@ -184,7 +184,7 @@ const series = (dice: Dice, { makers, restMs }: Cluster): Fault[] => {
   return all.flat().toSorted((a, b) => a.atMs - b.atMs);
 };
 
-/** The `turn`-th of them. */
+/** Builds a plan from the fault cluster selected by `turn`. */
 export const clusteredPlanOf = (seed: number, turn: number, dice: Dice): Plan => {
   const cluster = clusters[turn % clusters.length] ?? clusters[0];
   const happened = series(dice, cluster);
@@ -205,7 +205,7 @@ export const clusteredPlanOf = (seed: number, turn: number, dice: Dice): Plan =>
   });
   return {
     seed,
-    // An election would take longer than all of this.
+    // Leader election would take longer than the run.
     replicas: dice.many(replicas, (index) => ({
       rate: 1,
       leads: index < cluster.leaders ? "always" : "never",

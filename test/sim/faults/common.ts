@@ -1,4 +1,4 @@
-/** Draws the common faults of a run, and who takes part. */
+/** Generates common faults and worker behavior. */
 import type { Dice } from "../dice.ts";
 import type { Trouble } from "../network.ts";
 import type { Fault, ResourcePlan, Trigger, Turn } from "../plan.ts";
@@ -14,7 +14,7 @@ export const turnOf = (dice: Dice, durationMs: number): Turn => ({
   end: dice.pick("release", "release", "release", "crash", "abandon"),
 });
 
-/** With many contenders the resource goes from hand to hand: replicas meet at the Lease and at the sequence all the time. */
+/** A short hold. Frequent ownership transfers make replicas race on the Lease and the sequence. */
 export const quickTurnOf = (dice: Dice): Turn => ({
   thinkMs: dice.int(0, 100),
   waitMs: dice.chance(0.1) ? dice.int(0, 1_000) : undefined,
@@ -36,7 +36,7 @@ const someTrouble = (dice: Dice): Partial<Trouble> =>
     { loses: 0.1, losesAnswers: 0.2, doubles: 0.2, slowMs: 500 },
   );
 
-/** What a fault may be; those that come in many forms are named more often. */
+/** Kinds with many variants are repeated to give them more weight. */
 export const faultKinds = [
   ...(["pause", "pause", "crash", "crash", "crash", "trouble", "trouble", "trouble", "trouble"] as const),
   ...(["hold", "hold", "wall", "rate", "watches", "force", "delete-lease", "delete-resource"] as const),
@@ -47,17 +47,17 @@ export const faultKinds = [
 type FaultKind = (typeof faultKinds)[number];
 
 export interface Cast {
-  /** With many contenders few kinds, and more of each: what is rare together happens there. */
+  /** Contended runs repeat a few kinds, which makes rare combinations more likely. */
   kinds: [FaultKind, ...FaultKind[]];
   replicas: number;
   workers: number;
   resources: ResourcePlan[];
   untilMs: number;
-  /** Either history may go back in a run, but not both: nobody could heal that. */
+  /** A run may restore etcd or the boundary. Restoring both is unrecoverable. */
   restores: "etcd" | "boundary" | "none";
 }
 
-/** At a time, or at a moment of a replica's own: most of what can go wrong goes wrong between two steps. */
+/** Draws a timed fault or one triggered by a protocol step, because most races occur between steps. */
 export const faultOf = (dice: Dice, cast: Cast): Fault => {
   const fault = timedFault(dice, cast);
   if (!dice.chance(0.4)) return fault;
@@ -133,7 +133,7 @@ const timedFault = (dice: Dice, cast: Cast): Fault => {
     case "delete-namespace":
       return { atMs, kind, againMs: dice.int(3_000, 6_000) };
     case "edit-lease": {
-      // A lower token, or none, is what admission policies forbid: it takes a boundary to survive it.
+      // Admission policies forbid lowering or invalidating the token. Only a resource with a boundary survives it.
       const how = guarded
         ? dice.pick("holder", "nobody", "time", "lower", "void", "unlabelled", "format")
         : dice.pick("holder", "nobody", "time", "format");

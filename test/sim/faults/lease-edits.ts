@@ -1,4 +1,4 @@
-/** A Lease as somebody edited it by hand. */
+/** Manual edits to a Lease. */
 import type { LeaseObject } from "../../../src/api/lease.ts";
 import { leaseAnnotations } from "../../../src/api/names.ts";
 import type { Fault } from "../plan.ts";

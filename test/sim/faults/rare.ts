@@ -17,7 +17,7 @@ export const rareFaultOf = (dice: Dice, cast: Cast): Fault => {
     return { atMs, kind: "mark", resource, how, also };
   };
   const sequence = (): Fault => {
-    // Who forgets what was granted needs a boundary that remembers it.
+    // Losing sequence state is recoverable only if the boundary retains its high-water mark.
     const forgets = remembered ? (["gone", "lower"] as const) : [];
     return {
       atMs,

@@ -1,4 +1,4 @@
-/** Calls that no shipped client makes. */
+/** Calls from misbehaving clients. */
 import { attemptOf, believable, validCredit } from "../../../src/core/lease.ts";
 import { lastToken, type Token } from "../../../src/core/token.ts";
 import { makeCoordinatorClient } from "../../../src/holder/client.ts";
@@ -11,14 +11,14 @@ import type { RogueCall } from "../plan.ts";
 import { namespace, type Sim, type SimResource } from "../sim.ts";
 import { type Later, adminDelayMs, leaseOf, removeLease, sequenceOf, fromFenceline } from "./admin-edits.ts";
 
-/** A client without the checks of the shipped one, always at the same replica, so that its calls meet. */
+/** A raw client, pinned to one replica so that its calls race with each other. */
 export const strangerAs = ({ workerDeps, network, stranger }: Sim, identity: string, pick = 0) =>
   makeCoordinatorClient({
     http: makeSimHttp(workerDeps, { actor: stranger, link: network.link(), identity, pick: () => pick }),
     clock: stranger.clock,
   });
 
-/** Somebody who holds it, as soon as somebody does. */
+/** Waits up to 5 s for the resource to have a holder, and returns it. */
 export const heldBy = async (sim: Sim, resource: SimResource) => {
   for (let patience = 50; patience > 0; patience -= 1) {
     const view = (await leaseOf(sim, resource))?.view;
@@ -96,7 +96,7 @@ export const rogueCall = async (
       await showHigher((view?.credit?.ceiling ?? 0n) + 2n * believable);
       return;
     case "token too high, no Lease": {
-      // Neither does the sequence take it: what was heard has to be remembered.
+      // Sequence writes also fail, so the replica must remember the reported token.
       const found = await sequenceOf(sim, resource);
       const wrote = { verb: "update", resource: "fencedsequences/status", when: fromFenceline };
       const end = sim.api.fault(wrote, answered("Forbidden"), 100);
@@ -178,7 +178,7 @@ export const rogueCall = async (
   }
 };
 
-/** Somebody comes and goes. */
+/** Acquires the resource and releases it after `heldMs`. */
 export const holdShortly = async (sim: Sim, { key }: SimResource, identity: string, heldMs = 0) => {
   const client = strangerAs(sim, identity);
   const attempt = `${identity}-${(sim.started.rogueCalls += 1)}`;

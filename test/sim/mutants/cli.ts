@@ -3,7 +3,7 @@
  *
  *     npm run mutants -- [--seeds 2000] [NAME]…
  *
- * With names only those are looked for anew. Exit code 1: somebody survived.
+ * Names limit the search to those mutants. Exits with 1 if a mutant survives.
  */
 import { writeFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** One process, one mutant (see patch.ts), seeds FIRST to LAST by STEP until one of them breaks an invariant: a line of JSON. */
+/** Runs seeds FIRST to LAST by STEP against one mutant (see patch.ts) and prints the first violation as JSON. */
 import { mutants } from "./mutants.ts";
 import type { Killed } from "./search.ts";
 

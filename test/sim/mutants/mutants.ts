@@ -1,21 +1,21 @@
 /**
- * The shipped code with one thing wrong: each rule of docs/concepts/protocol.md that is marked [R] left out alone, under the name
- * that the model in docs/development/model gives it, and slips of the kind that pass a review. A mutant is a change of text, made
- * while a module is loaded by a process that was started for it: shipped code has no switch for any of this.
+ * Each mutant introduces one defect: it removes an [R] rule of docs/concepts/protocol.md (named as in
+ * docs/development/model) or adds a plausible coding mistake. Mutants are text patches applied at module load in a
+ * dedicated process, so production code needs no test switches.
  */
 
 interface Edit {
   file: string;
-  /** Occurs exactly once in the file. */
+  /** Must occur exactly once in the file. Match code, not comments. */
   find: string;
   put: string;
 }
 
 export interface Mutant {
   name: string;
-  /** `effect`: found by the simulation of effects outside; `task`: by that of tasks. */
+  /** `liveness`, `effect` and `task` mutants run in their own simulations. */
   kind: "rule" | "slip" | "liveness" | "effect" | "task";
-  /** The rule that is left out, or what is wrong. */
+  /** Description of the removed rule or the defect. */
   says: string;
   edits: Edit[];
 }
@@ -35,7 +35,7 @@ const reconcile = "src/controller/resource/boundary-apply.ts";
 const effects = "src/core/effect.ts";
 const ledger = "src/ledger/run.ts";
 const tasks = "src/core/task.ts";
-/** The protected place of the simulation: the rules of §7 are its own. */
+/** The simulated boundary, which implements the protocol's boundary rules. */
 const boundary = "test/sim/boundary.ts";
 
 const rule = (name: string, says: string, ...edits: Edit[]): Mutant => ({ name, kind: "rule", says, edits });
@@ -56,7 +56,7 @@ const liveness = (name: string, says: string, ...edits: Edit[]): Mutant => ({
   edits,
 });
 
-/** A boundary that says yes and hears nothing. */
+/** Source for a boundary whose advance reports success but does nothing. */
 const deaf = (guarded: string) =>
   `{ ...${guarded}, access: { ...${guarded}.access, boundary: { advance: async () => ({ outcome: "ok" }) } } as never }`;
 

@@ -1,4 +1,4 @@
-/** docs/development/mutants.md: the one place that says which seed kills which mutant. */
+/** Generates and parses docs/development/mutants.md, the only record of which seed kills each mutant. */
 import { join } from "node:path";
 import type { Killed } from "./search.ts";
 import { type Mutant, mutants } from "./mutants.ts";
@@ -28,7 +28,7 @@ ${left.map(({ name, says }) => `- \`${name}\`: ${says}`).join("\n")}
 `;
 };
 
-/** The kills that a page tells of. */
+/** Parses the recorded kills from the page. */
 export const rowsOf = (text: string): Map<string, Killed> =>
   new Map(
     [...text.matchAll(/^\| `([^`]+)` \| .+ \| (\d+) \| (\w+) \| (.+) \|$/gm)].map(

@@ -1,4 +1,4 @@
-/** For `node --import`: loads the modules of this process with the changes of the mutant that the environment names. */
+/** `node --import` hook that applies the mutant named by FENCELINE_MUTANT as modules load. */
 import { registerHooks } from "node:module";
 import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -6,7 +6,7 @@ import { type Mutant, mutants } from "./mutants.ts";
 
 export const root = join(import.meta.dirname, "../../..");
 
-/** The text of a file as the mutant has it. Throws where a change fits no place, or several. */
+/** Applies a mutant's edits to a file. Throws unless each edit matches exactly once. */
 export const mutated = ({ name, edits }: Mutant, file: string, source: string): string =>
   edits
     .filter((edit) => edit.file === file)

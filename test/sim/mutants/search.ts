@@ -5,14 +5,14 @@ import type { Mutant } from "./mutants.ts";
 
 const root = join(import.meta.dirname, "../../..");
 
-/** What a seed broke in a mutant. */
+/** The seed and violation that killed a mutant. */
 export interface Killed {
   seed: number;
   invariant: string;
   message: string;
 }
 
-/** The first seed from `first` to `last` that breaks something in the mutant, in a process of its own. */
+/** Finds the first seed from `first` to `last` that kills the mutant, using a child process. */
 export const searchSeeds = async (
   { name }: Mutant,
   first: number,
