@@ -9,7 +9,7 @@ const benches = globSync("*/main.ts", { cwd: import.meta.dirname })
 const wanted = process.argv.slice(2);
 const unknown = wanted.filter((name) => !benches.includes(name));
 if (unknown.length > 0) {
-  console.error(`bench: there is no ${unknown.join(", ")}; there are: ${benches.join(", ")}`);
+  console.error(`bench: unknown benchmark ${unknown.join(", ")}; available: ${benches.join(", ")}`);
   process.exit(2);
 }
 for (const name of wanted.length > 0 ? wanted : benches) {

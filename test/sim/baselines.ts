@@ -278,6 +278,7 @@ export const runBaseline = async (
     void run();
   }
   await time.run(endMs);
-  if (boundary.mark() === noToken && recorder.history.length === 0) throw new Error("nobody wrote anything");
+  if (boundary.mark() === noToken && recorder.history.length === 0)
+    throw new Error("the baseline run made no writes");
   return recorder.history;
 };

@@ -35,13 +35,13 @@ describe("a stale effect becomes durable", () => {
   });
 
   for (const [name, locks] of [
-    ["a mutex on leases that a store ends", etcdMutex],
+    ["an etcd-style mutex", etcdMutex],
     ["client-go's leader election", leaderElection],
   ] as const) {
     test(`under ${name}`, async () => {
       expect(await firstStale(tried, (seed) => runBaseline(seed, locks, takesAll))).toBeDefined();
     });
-    test(`and not under ${name} once the place compares its number`, async () => {
+    test(`but not under ${name} if the boundary checks tokens`, async () => {
       expect(
         await firstStale(tried, (seed) => runBaseline(seed, locks, makeDurableBoundary)),
       ).toBeUndefined();

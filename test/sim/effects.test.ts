@@ -30,7 +30,7 @@ test("never duplicates a side effect or records an applied one as rejected", {
   const { effects, requests, repeated, staleRefused, unknown, decided } = totals;
   const seconds = ((performance.now() - started) / 1000).toFixed(0);
   console.log(
-    `${seeds} seeds, nothing broken: ${effects} effects in ${seconds} s, ${requests} requests, ${repeated} of them repeated, ${staleRefused} stale ones refused, ${unknown} effects unknown in the end, ${decided} decided`,
+    `${seeds} seeds, no violations: ${effects} effects in ${seconds} s, ${requests} requests, ${repeated} of them repeated, ${staleRefused} stale sends rejected, ${unknown} unknown outcomes, ${decided} resolved manually`,
   );
   expect(effects).toBeGreaterThanOrEqual(100_000);
   // Ensure that the run exercised enough failures to be meaningful.

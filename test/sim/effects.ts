@@ -141,7 +141,7 @@ const makeProcess = ({ time, dice, isCalm, unlucky, note, died }: World, name: s
       actor.kill();
     }
     if (stops?.at === at && stops.after-- === 0) {
-      note(`${name} stands still for ${stopsMs} ms`);
+      note(`${name} is paused for ${stopsMs} ms`);
       actor.pause();
       time.at(time.now() + stopsMs, () => actor.resume());
     }
@@ -206,7 +206,7 @@ const send = async (
   if (lateMs > leaseMs / rates[0])
     world.violations.push({
       invariant: "stale",
-      message: `charge/${order} left ${Math.round(lateMs)} ms after the resource had gone to another`,
+      message: `charge/${order} was sent ${Math.round(lateMs)} ms after the ownership transfer`,
     });
   const arrive = async (): Promise<SendResult> => {
     if (unlucky(0.05)) await time.sleep(dice.int(1, travelMost));
@@ -288,11 +288,10 @@ const reconcile = async ({ ledger, provider, dice, counts, note }: World): Promi
 
 /** Checks an effect's final state against the number of times that it was applied. */
 const judge = (state: EffectState, did: number): [invariant: string, message: string] | undefined => {
-  if (did > 1) return ["twice", `was done ${did} times`];
-  if (did > 0 && state === "rejected") return ["lost", "was done, and the ledger says that it was not"];
-  if (did === 0 && state === "succeeded")
-    return ["invented", "was never done, and the ledger says that it was"];
-  return state === "sent" || state === "intended" ? ["stuck", `is ${state} for ever`] : undefined;
+  if (did > 1) return ["twice", `was applied ${did} times`];
+  if (did > 0 && state === "rejected") return ["lost", "was applied but recorded as rejected"];
+  if (did === 0 && state === "succeeded") return ["invented", "was never applied but recorded as succeeded"];
+  return state === "sent" || state === "intended" ? ["stuck", `is stuck in state ${state}`] : undefined;
 };
 
 export const simulateEffects = async (

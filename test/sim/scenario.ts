@@ -58,7 +58,7 @@ export const makeScenario = async ({
   const until = async (so: () => boolean, limitMs = 120_000): Promise<number> => {
     const start = time.now();
     while (!so()) {
-      if (time.now() - start > limitMs) throw new Error(`not so within ${limitMs} ms`);
+      if (time.now() - start > limitMs) throw new Error(`condition not met within ${limitMs} ms`);
       await pass(10);
     }
     return time.now() - start;

@@ -31,8 +31,8 @@ const lastSeen = ({ recorder }: Scenario, holder: HolderId): number =>
 
 describe("paused or partitioned holder", () => {
   test.for([
-    ["a holder paused beyond its lease writes after the next grant, and is refused", 20_000],
-    ["so is one that was paused for a hundred times its lease", 100 * duration],
+    ["rejects a write from a holder that was paused until after the next grant", 20_000],
+    ["rejects a write from a holder that was paused for 100 lease durations", 100 * duration],
   ] as const)("%s", async ([, pauseMs]) => {
     const scenario = await makeScenario();
     const { a, first, b } = await rivals(scenario);
@@ -182,10 +182,10 @@ describe("late requests", () => {
 
 describe("interrupted acquire", () => {
   test.for([
-    ["before allocation: nothing is lost", "there", "fencedsequences/status", 0n],
-    ["after allocation: a gap", "back", "fencedsequences/status", 1n],
-    ["before the Lease write: a gap", "there", "leases", 1n],
-    ["after the Lease write: the same token again", "back", "leases", 0n],
+    ["before allocation: skips no token", "there", "fencedsequences/status", 0n],
+    ["after allocation: skips one token", "back", "fencedsequences/status", 1n],
+    ["before the Lease write: skips one token", "there", "leases", 1n],
+    ["after the Lease write: the retry gets the same token", "back", "leases", 0n],
   ] as const)("killed %s", async ([, when, resource, gaps]) => {
     const scenario = await makeScenario({ reserve: 1 });
     const a = scenario.holder("a");

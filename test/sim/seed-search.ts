@@ -74,4 +74,4 @@ export const searchSeeds = async (first: number, last: number): Promise<SeedSear
 
 /** Summarizes a search in one line. */
 export const describeSearch = ({ seeds, seconds, totals }: SeedSearch): string =>
-  `${seeds} seeds, nothing broken: ${(seeds / seconds).toFixed(1)} seeds/s, ${(totals.virtualMs / 3_600_000).toFixed(1)} virtual hours, ${totals.operations} operations, ${totals.granted} grants, ${totals.staleRefused} stale effects refused`;
+  `${seeds} seeds, no violations: ${(seeds / seconds).toFixed(1)} seeds/s, ${(totals.virtualMs / 3_600_000).toFixed(1)} virtual hours, ${totals.operations} operations, ${totals.granted} grants, ${totals.staleRefused} stale effects rejected`;

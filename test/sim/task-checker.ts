@@ -20,7 +20,7 @@ export const judgeTask = (before: Task, after: Task, deeds: Deeds, by: bigint | 
     by === undefined ||
       by >= before.generation ||
       isDeepStrictEqual(withoutOwn(before, by), withoutOwn(after, by)),
-    `late: what was said under ${by} changed more than its own record, at ${before.generation}`,
+    `late: an update with token ${by} changed more than its own attempt at generation ${before.generation}`,
   );
   const known = before.attempts.map(endOf);
   const ends = after.attempts.filter(
@@ -30,26 +30,29 @@ export const judgeTask = (before: Task, after: Task, deeds: Deeds, by: bigint | 
     const isClaimed = end?.outcome === "Succeeded" || ["ExitCode", "Failed"].includes(end?.reason ?? "");
     must(
       !isClaimed || deeds.ends.get(held?.token ?? 0n) === end?.outcome,
-      `invented: ${id} is recorded as ${end?.outcome} under ${held?.token}, and did not end so`,
+      `invented: ${id} is recorded as ${end?.outcome} under ${held?.token}, which was not its actual outcome`,
     );
   }
   must(
     after.failures <= before.failures || ends.some(({ end }) => end?.outcome === "Failed"),
-    "tries: a failure was counted, and none is on record",
+    "tries: a failure was counted without a failed attempt",
   );
   const isDecided = !isDeepStrictEqual(before.decision, after.decision);
   const isMoved = after.state !== before.state;
   const counted = ends.some(({ held }) => held === undefined || held.token === before.generation);
   must(
     !isMoved || isDecided || isWorking(after) || counted || after.reason === "EffectUnknown",
-    `adopted: ${before.state} became ${after.state} (${after.reason}) by no attempt that counts`,
+    `adopted: ${before.state} became ${after.state} (${after.reason}) without an outcome from the current attempt`,
   );
-  must(!isMoved || isDecided || !hasEnded(before), `again: ${before.state} became ${after.state} by itself`);
+  must(
+    !isMoved || isDecided || !hasEnded(before),
+    `again: ${before.state} became ${after.state} without an operator decision`,
+  );
   must(
     after.state !== "Succeeded" || !isMoved || isDecided || deeds.steps.size === stepsEach,
     `skipped: it succeeded with ${deeds.steps.size} of ${stepsEach} steps`,
   );
   const working = after.attempts.filter(({ held, end }) => held !== undefined && end === undefined);
-  must(working.length <= 1, `two: ${working.map(({ id }) => id).join(" and ")} count at a time`);
+  must(working.length <= 1, `two: ${working.map(({ id }) => id).join(" and ")} are current at the same time`);
   return wrong;
 };

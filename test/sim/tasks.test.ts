@@ -24,7 +24,7 @@ test("tasks have one current attempt, record true outcomes and never restart on 
   const { tasks, attempts, moved, failed, refusals, decided, needsReconciliation } = totals;
   const seconds = ((performance.now() - started) / 1000).toFixed(0);
   console.log(
-    `${seeds} seeds, nothing broken: ${tasks} tasks in ${seconds} s, ${attempts} attempts, ${moved} of them moved and ${failed} failed, ${refusals} late words refused, ${needsReconciliation} times somebody had to look, ${decided} decisions`,
+    `${seeds} seeds, no violations: ${tasks} tasks in ${seconds} s, ${attempts} attempts, ${moved} of them moved and ${failed} failed, ${refusals} stale updates rejected, ${needsReconciliation} needed reconciliation, ${decided} decisions`,
   );
   // Ensure that the run exercised enough failures to be meaningful.
   for (const count of [moved, failed, refusals, decided, needsReconciliation])

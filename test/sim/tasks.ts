@@ -257,7 +257,7 @@ export const simulateTasks = async (
   }
   for (const [name, { state: stood, reason }] of stands)
     if (stood !== "Succeeded")
-      violations.push({ invariant: "stuck", message: `${name} is ${stood} (${reason}) for ever` });
+      violations.push({ invariant: "stuck", message: `${name} is stuck in ${stood} (${reason})` });
   const retryDelays = (name: string) => latest.get(name)?.retryDelays ?? [];
   const report = (invariant: string, message: string) => void violations.push({ invariant, message });
   await checkLiveness({ time, dice, admin, create, read: found, retryDelays, report }, seed);

@@ -88,7 +88,7 @@ export const makeTrueTime = (): TrueTime => {
         if (due.fire === undefined) continue;
         steps = due.at > now ? 0 : steps + 1;
         if (steps > stillMost)
-          throw new Error(`time stands still at ${now} ms: something is busy doing nothing`);
+          throw new Error(`simulated time is stuck at ${now} ms: timers are in a busy loop`);
         now = due.at;
         due.fire();
         await settle();

@@ -55,7 +55,7 @@ export const makeSimTransport = (
     const links = linksOf(request);
     if (links.some((link) => link.trouble().unusable))
       throw new TransportError(false, "bad_config", "the file of the credential cannot be read");
-    if (network.refused(links)) throw new TransportError(false, "unreachable", "nothing listens there");
+    if (network.refused(links)) throw new TransportError(false, "unreachable", "connection refused");
     const work = network.carry(links, undefined, serve).catch((error: unknown) => {
       throw error instanceof Broken ? new TransportError(true, "unreachable", error.message) : error;
     });

@@ -1,71 +1,71 @@
 /*
  * The protocol of Fenceline (docs/concepts/protocol.md) for one resource, for Spin.
  *
- * Replicas of the coordinator serve acquire, renew and release of a few attempts, each from a Lease that may be stale,
- * and each answer may get lost. The controller binds the Lease to its boundary and opens a closed one. A worker tries
- * every token that was ever answered. The world deletes, copies and restores. Time does not occur: a Lease may be
- * taken from its holder at any moment, a replica that takes no further step has crashed or is late, so what holds
- * here holds for every clock. An asserted line names its invariant.
+ * Coordinator replicas serve acquire, renew and release from a possibly stale Lease, and responses may be lost. The
+ * controller binds the Lease to its boundary and reopens a closed boundary. A worker tries every granted token. The
+ * environment deletes, copies and restores objects. The model is untimed, so its results hold for any clock: a Lease
+ * can be taken over at any moment, and a replica that takes no further step represents a crash or delay. The comment
+ * after each assertion names its invariant.
  *
- * REMOVED names one rule that is then not followed. Bounds and faults come from outside: see README.md.
+ * REMOVED names one rule to disable. Bounds and faults are set on the command line: see README.md.
  */
-#define credit_uid 1            /* credit counts only under the Lease's own uid */
+#define credit_uid 1            /* a reserved token range is valid only for the Lease UID it was written for */
 #define reserve_cas 2           /* the sequence is raised by compare-and-set */
-#define reserve_after_read 3    /* a block is reserved after the Lease was read */
-#define commit_uid 4            /* a commit carries the uid */
-#define commit_version 5        /* and the version that was read */
-#define reread_fresh 6          /* after an unknown outcome the Lease itself is read, no cache */
-#define reread_credit 7         /* and must have a valid credit */
-#define reread_hash 8           /* and the hash that was compared */
-#define reread_token 9          /* and its token is the one that counts */
-#define advance_kept 10         /* told is the boundary that was compared, not the one of the cache by now */
-#define keep_commit 11          /* a commit is not undone because the boundary did not answer */
-#define advance_first 12        /* the first answer passes step 4 */
-#define advance_repeat 13       /* the repeated attempt does */
-#define advance_reread 14       /* the re-read does */
-#define create_empty 15         /* a Lease is made without holder and credit */
-#define hash_uid 16             /* the boundary's hash covers the Lease's uid */
-#define switch_order 17         /* the target's mark is raised before the Lease is bound to it */
-#define compare_commit 18       /* the hash is compared before a commit */
-#define compare_repeat 19       /* and before a repeated acquire */
-#define advance_after_commit 20 /* the boundary learns of a token after its commit */
-#define advance_before_answer 21 /* and before its answer */
-#define advance_strict 22       /* a mark yields to a higher token, or to its own attempt, alone */
-#define never_lower 23          /* no advance lowers a mark */
-#define renew_token 24          /* a renewal shows the Lease's token */
-#define renew_credit 25         /* and the Lease's credit is valid */
-#define release_match 26        /* a release shows attempt and token */
-#define release_version 27      /* and carries the version that was read */
-#define closed_refuses 28       /* a closed boundary refuses advances too */
-#define reopen_read 29          /* the Lease is read after the closing was seen */
-#define reopen_max 30           /* and opening lowers no mark */
-#define effect_atomic 31        /* compare and effect are one step */
-#define effect_token 32         /* an effect without a token is refused */
+#define reserve_after_read 3    /* a token range is reserved after the Lease is read, and discarded on a reread */
+#define commit_uid 4            /* a commit is conditional on the Lease UID */
+#define commit_version 5        /* a commit is conditional on the resourceVersion that was read */
+#define reread_fresh 6          /* after an unknown outcome, the Lease is reread from the API server */
+#define reread_credit 7         /* the reread Lease must have a valid reserved token range */
+#define reread_hash 8           /* the reread Lease must have the boundary hash that was compared */
+#define reread_token 9          /* the grant uses the token in the reread Lease */
+#define advance_kept 10         /* the advance goes to the boundary that was compared, even if the cached spec changed */
+#define keep_commit 11          /* a commit is not rolled back when the boundary does not respond */
+#define advance_first 12        /* a new grant advances the boundary */
+#define advance_repeat 13       /* a repeated acquire advances the boundary */
+#define advance_reread 14       /* a grant confirmed by a reread advances the boundary */
+#define create_empty 15         /* a Lease is created without a holder or reserved token range */
+#define hash_uid 16             /* the boundary hash includes the Lease UID */
+#define switch_order 17         /* a new boundary's high-water mark is raised before the Lease is bound to it */
+#define compare_commit 18       /* the boundary hash is compared before a commit */
+#define compare_repeat 19       /* the boundary hash is compared before a repeated acquire */
+#define advance_after_commit 20 /* the boundary is advanced only after the token is committed */
+#define advance_before_answer 21 /* the boundary is advanced before the grant is returned */
+#define advance_strict 22       /* an advance needs a higher token, or the same token and attempt */
+#define never_lower 23          /* an advance never lowers the high-water mark */
+#define renew_token 24          /* a renewal must present the Lease's token */
+#define renew_credit 25         /* a renewal requires a valid reserved token range */
+#define release_match 26        /* a release must match the holder's attempt and token */
+#define release_version 27      /* a release is conditional on the resourceVersion that was read */
+#define closed_refuses 28       /* a closed boundary rejects advances */
+#define reopen_read 29          /* reopening uses a Lease read after the closure was observed */
+#define reopen_max 30           /* reopening never lowers the high-water mark */
+#define effect_atomic 31        /* the token check and the effect are atomic */
+#define effect_token 32         /* an effect without a token is rejected */
 #ifndef REMOVED
 #define REMOVED 0
 #endif
 #define rule(r) (REMOVED != r)
 
-#define T 12 /* no token reaches this one */
+#define T 12 /* exclusive upper bound on tokens */
 
 typedef Lease {
   bool here; byte uid, holder;
-  byte token, ceil, cuid; /* the credit, and the uid that it was written for */
-  byte bound, buid        /* the boundary that it was guarded for, and the uid in that hash */
+  byte token, ceil, cuid; /* the reserved token range, and the UID that it was written for */
+  byte bound, buid        /* the bound boundary, and the UID in its hash */
 };
-Lease L, kept, nothing;         /* the Lease; a copy that somebody kept: backup or snapshot */
-byte current;                   /* set of processes whose version, as read, is still the one of the Lease */
-byte uids, ceiling, keptCeiling; /* the sequence is its ceiling */
-bool lost;                      /* the sequence was deleted, and is not open again */
+Lease L, kept, nothing;         /* the Lease; its backup or snapshot */
+byte current;                   /* bit set of processes that have read the latest Lease version */
+byte uids, ceiling, keptCeiling; /* the sequence is modeled by its ceiling */
+bool lost;                      /* the sequence was deleted and has not been recreated */
 byte wanted = 1, real = 1;      /* boundary of the spec; boundary that was guarded last */
-byte mark[3], owner[3], closed[3]; /* per boundary: mark, whose, and the id of its closing */
+byte mark[3], owner[3], closed[3]; /* per boundary: high-water mark, its holder, and the closure ID */
 byte keptMark, keptOwner, closings;
-byte losses, requests, met;     /* how many there were; how many attempts took part */
+byte losses, requests, met;     /* counts of lost messages, requests and attempts */
 
-/* What happened, for the invariants alone. */
-byte tok[ATTEMPTS + 1];         /* the token that each attempt was last told */
-byte grantee[T], named[T];      /* whom a token was answered to; set of attempts it was committed for */
-byte top, highest, told[3];     /* highest token answered; committed; announced to each boundary */
+/* History variables, used to check the invariants. */
+byte tok[ATTEMPTS + 1];         /* the token that each attempt last received */
+byte grantee[T], named[T];      /* per token: the attempt that received it; set of attempts it was committed for */
+byte top, highest, told[3];     /* highest token returned; committed; advanced at each boundary */
 bool restored, sequenceGone;
 
 #define valid(l) (l.here && (l.cuid == l.uid || !rule(credit_uid)))
@@ -86,10 +86,10 @@ inline copy(to, from) {
 /* Reads the Lease. */
 inline get() { copy(r, L); current = current | (1 << _pid) }
 
-/* The Lease as the API server has it now, or as the cache of this replica still has it. */
+/* Reads the Lease, or keeps this replica's cached copy. */
 inline look() { if :: get() :: skip fi }
 
-/* An update of the version read as r. The API server takes one without a uid for a creation if there is none. */
+/* Updates the version read as r. Without a UID, the API server creates the Lease if it is missing. */
 inline put(newHolder, newToken, newCeiling, target, targetUid) {
   ok = (L.here && (L.uid == r.uid || !rule(commit_uid)) && ((current & (1 << _pid)) || !rule(commit_version))) ||
     (!L.here && !rule(commit_uid));
@@ -121,34 +121,34 @@ inline answered() {
   grantee[t] = h; tok[h] = t; top = highestOf(top, t)
 }
 
-/* Does b take (t, h)? Strictly: a higher token, or the very same again. */
+/* Boundary b accepts (t, h) only for a higher token or an exact retry. */
 inline advance(b) {
   ok = !closed[b] && (t > mark[b] || (t == mark[b] && owner[b] == h) || !rule(advance_strict) || !rule(never_lower));
   ok = ok || (closed[b] && !rule(closed_refuses) && t > mark[b]);
   if
   :: ok ->
     if :: t > mark[b] || !rule(never_lower) -> mark[b] = t; owner[b] = h :: else fi;
-    closed[b] = 0; /* only ever so by removing a rule */
+    closed[b] = 0; /* has an effect only if a rule is removed */
     assert(named[t] & (1 << h)); /* I3 */
     told[b] = highestOf(told[b], t)
   :: else
   fi
 }
 
-/* The replica's boundary, read again where it is not the Lease's. */
+/* Compares the cached boundary with the Lease's, and rereads the spec on a mismatch. */
 inline compare() {
   if :: !fits(r, spec) -> spec = wanted :: else fi;
   b = spec; ok = fits(r, b)
 }
 
 active [REPLICAS] proctype Coordinator() {
-  Lease r, old; /* as read now; in an earlier request, used only where a rule is removed */
+  Lease r, old; /* the current read; an earlier read, used only if a rule is removed */
   byte h, t, c, m, b, spec = 1, before; bool ok;
 
 serve:
   atomic {
     requests < REQUESTS -> requests++;
-    select (h : 1 .. highestOf(1, (met < ATTEMPTS -> met + 1 : met))); /* attempts are alike: by order of arrival */
+    select (h : 1 .. highestOf(1, (met < ATTEMPTS -> met + 1 : met))); /* symmetry: number by arrival */
     met = highestOf(met, h);
     before = top;
     if :: spec = wanted :: skip fi;
@@ -175,7 +175,7 @@ read:
     :: r.here && names(r, h) ->
       compare();
       if :: !ok && rule(compare_repeat) -> goto done :: else -> goto repeat fi
-    :: r.here && !names(r, h) -> /* nobody, or somebody whose time is over */
+    :: r.here && !names(r, h) -> /* free or expired */
       compare();
       if :: !ok && rule(compare_commit) -> goto done :: else fi
     fi;
@@ -194,7 +194,7 @@ write: /* 3: commit */
       if :: ok -> noteCommit() :: else fi;
       if
       :: ok -> get(); if :: rule(advance_first) -> goto tell :: else -> goto answer fi
-      :: !ok && !m -> get(); t = 0; c = 0; goto read /* the block is thrown away */
+      :: !ok && !m -> get(); t = 0; c = 0; goto read /* the block is discarded */
       :: !ok && m -> goto reread
       :: losses < LOSSES -> losses++; goto reread
       fi
@@ -253,10 +253,10 @@ refused:
     if
     :: !r.here || !names(r, h) || !fits(r, b) -> goto done /* lost */
     :: r.here && names(r, h) && fits(r, b) && r.token != t -> t = r.token; goto tell
-    :: r.here && names(r, h) && fits(r, b) && r.token == t -> goto reserve /* the past was lost: above the mark */
+    :: r.here && names(r, h) && fits(r, b) && r.token == t -> goto reserve /* rollback: reserve above the mark */
     fi
   }
-unknown: /* outcome_unknown: the caller asks again */
+unknown: /* outcome_unknown: the caller retries */
   atomic {
     if
     :: !rule(keep_commit) -> get(); if :: r.here && names(r, h) && r.token == t :: else -> goto done fi
@@ -264,7 +264,7 @@ unknown: /* outcome_unknown: the caller asks again */
     fi
   }
   atomic { put(0, t - 1, r.ceil, r.bound, r.buid); assert(!ok || grantee[t] != h); /* I6 */ goto done }
-answer: /* 5 */
+answer: /* 5: respond */
   atomic { answered(); goto done }
 
 renew:
@@ -272,7 +272,7 @@ renew:
     look();
     if
     :: r.here && r.holder == h && (valid(r) || !rule(renew_credit)) && (r.token == t || !rule(renew_token))
-    :: else -> goto done /* read fresh it may still be right; that is another request here */
+    :: else -> goto done /* a retry with a fresh read is modeled as another request */
     fi
   }
   atomic {
@@ -308,7 +308,7 @@ inline lent() { if :: fresh && h -> named[t] = named[t] | (1 << h); highest = hi
 inline rebound() { real = b; lent() }
 
 #if BOUNDARY
-/* The leader's part: binds the Lease to the wanted boundary, and opens a closed one. */
+/* The leader binds the Lease to the boundary in the spec and reopens a closed one. */
 active proctype Controller() {
   Lease r;
   byte h, t, c, b, id; bool ok, fresh;
@@ -318,12 +318,12 @@ work:
     b = wanted; id = closed[b];
     if
     :: !L.here -> createEmpty(); goto work
-    :: L.here && !rule(reopen_read) && !(current & (1 << _pid)) -> get(); goto work /* before it sees a closing */
+    :: L.here && !rule(reopen_read) && !(current & (1 << _pid)) -> get(); goto work /* before observing a closure */
     :: L.here && id -> if :: rule(reopen_read) -> get() :: else fi
     :: L.here && !id && (L.bound != b || L.buid != L.uid) -> get()
     fi
   }
-  atomic { /* credit of its own where there is none, reserved after that read; a holder gets a token of its own */
+  atomic { /* if needed, reserve a range after the read; an existing holder gets a new token */
     h = r.holder; t = r.token; c = r.ceil;
     fresh = !valid(r) || (!id && mark[b] > t);
     if
@@ -338,13 +338,13 @@ work:
   :: !id && !rule(switch_order) -> atomic { put(h, t, c, b, r.uid); if :: ok -> rebound() :: else -> goto done fi }
   :: !id && rule(switch_order)
   fi;
-  atomic { /* the mark, to this version */
+  atomic { /* raise the high-water mark to this version's token */
     if
     :: closed[b] || t < mark[b] || (t == mark[b] && t && owner[b] != h) -> goto done
     :: else -> mark[b] = t; owner[b] = h; told[b] = highestOf(told[b], t)
     fi
   }
-  atomic { /* the hash, on condition of this version */
+  atomic { /* write the hash, conditional on this version */
     if :: rule(switch_order) -> put(h, t, c, b, r.uid); if :: ok -> rebound() :: else fi :: else fi;
     goto done
   }
@@ -364,7 +364,7 @@ done:
 #endif
 
 #if BOUNDARY
-/* Whoever was told the mark's token writes, as often as it likes, at the boundary that was guarded: Hold, OnGrant. */
+/* The recipient of the mark's token writes repeatedly to the bound boundary (Hold, OnGrant). */
 active proctype Worker() {
   byte w;
   do
@@ -378,23 +378,23 @@ active proctype Worker() {
 }
 #endif
 
-/* What happens to clusters and databases. */
+/* Cluster and database faults. */
 active proctype World() {
   byte deleted, switches; bool backup;
 end:
   do
   :: atomic { deleted < DELETES && L.here -> deleted++; copy(L, nothing); current = 0 }
   :: atomic { (COPY || RESTORE) && !kept.here && L.here -> copy(kept, L); keptCeiling = ceiling }
-  :: atomic { /* a backup tool: the content of old, and a uid of its own */
+  :: atomic { /* a backup tool: old content with a new UID */
       COPY && kept.here && !L.here -> copy(L, kept); uids++; L.uid = uids; current = 0 }
-  :: atomic { RESTORE && kept.here && !restored -> /* of etcd, and nobody notices */
+  :: atomic { RESTORE && kept.here && !restored -> /* undetected etcd restore */
       restored = true; copy(L, kept); ceiling = keptCeiling; current = 0 }
   :: atomic { SEQUENCE && !sequenceGone -> sequenceGone = true; lost = true }
-  :: atomic { lost && (BOUNDARY || (L.here && valid(L))) -> lost = false; /* opened above what is known */
+  :: atomic { lost && (BOUNDARY || (L.here && valid(L))) -> lost = false; /* recreated above all known tokens */
       ceiling = highestOf(mark[wanted], (L.here && valid(L) -> L.ceil : 0)) }
   :: atomic { switches < SWITCHES -> switches++; wanted = 3 - wanted }
   :: atomic { CLOSE && !RESTORE && !backup -> backup = true; keptMark = mark[1]; keptOwner = owner[1] }
-  :: atomic { CLOSE && closings < CLOSE -> closings++; closed[1] = closings; /* a restart, or a copy that lags */
+  :: atomic { CLOSE && closings < CLOSE -> closings++; closed[1] = closings; /* a restart, or a lagging replica */
       if :: backup -> mark[1] = keptMark; owner[1] = keptOwner :: skip fi }
   od
 }

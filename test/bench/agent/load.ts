@@ -19,7 +19,7 @@ export const rateOf = async (pid: number, port: number, path: string): Promise<R
       socket.on("error", reject);
       socket.on("data", (answer: Buffer) => {
         const text = answer.toString("latin1");
-        if (!text.startsWith("HTTP/1.1 204 ")) return reject(new Error(`answered: ${text}`));
+        if (!text.startsWith("HTTP/1.1 204 ")) return reject(new Error(`expected HTTP 204, got: ${text}`));
         answered += 1;
         if (!over) return socket.write(request);
         socket.destroy();

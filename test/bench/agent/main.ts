@@ -29,7 +29,7 @@ const longMany = process.env["FENCELINE_LONG"] === undefined ? 10_000 : 50_000;
 const until = async (what: () => boolean | Promise<boolean>): Promise<void> => {
   const end = performance.now() + 600_000;
   while (!(await what())) {
-    if (performance.now() > end) throw new Error("the agent did not get there in 10 minutes");
+    if (performance.now() > end) throw new Error("timed out after 10 minutes waiting for the agent");
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 };

@@ -1,15 +1,15 @@
-// One candidate of client-go's leader election, with the timings that its users usually take (15 s, 10 s, 2 s).
-// It is the peer that the coordinator is measured beside.
+// A client-go leader election candidate with the default timings (15 s, 10 s, 2 s).
+// It is the baseline for the coordinator benchmark.
 //
 // Each change is one line of JSON on standard output: {"at": seconds since 1970, "id": …, "event": …}.
 //
-//	leading     it believes that it leads
-//	newLeader   it saw "leader" in the Lease
-//	gap         while it led, its work stood still for "seconds", and then went on
-//	stopped     it no longer believes that it leads
-//	exit        it ends
+//	leading     started leading
+//	newLeader   observed "leader" in the Lease
+//	gap         work resumed after a pause of "seconds" while leading
+//	stopped     stopped leading
+//	exit        the process is exiting
 //
-// SIGTERM ends it; with -release (the default) it gives the Lease back first.
+// It exits on SIGTERM, first releasing the Lease if -release is set (the default).
 package main
 
 import (
@@ -51,12 +51,12 @@ func (r *reporter) say(l line) {
 	_ = r.out.Encode(l)
 }
 
-// work goes on until ctx ends, and notices when it was kept from it.
+// work runs until ctx is done and reports any pauses.
 func (r *reporter) work(ctx context.Context, every time.Duration) {
 	r.say(line{Event: "leading"})
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
-	// Without the monotonic reading: that one may stand still together with the process.
+	// Strip the monotonic reading, which may stop while the process is suspended.
 	last := time.Now().Round(0)
 	for {
 		select {

@@ -82,7 +82,7 @@ export class Candidate implements AsyncDisposable {
       const found = this.#events.find(({ event }) => event === kind);
       if (found !== undefined) return found;
       if (late.aborted || this.#child.exitCode !== null || this.#child.signalCode !== null)
-        throw new Error(`the client-go candidate gave no "${kind}" ${this.#errors.trim()}`);
+        throw new Error(`the client-go candidate emitted no "${kind}" event ${this.#errors.trim()}`);
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
         late.addEventListener("abort", () => resolve(), { once: true });

@@ -140,12 +140,12 @@ const latencies = async (lab: Lab, callers: readonly [Caller, Caller], namespace
     ["", "min", "median", "p99", "client-go min", "median", "p99", "ratio of medians"],
     [
       row("hand-over to a waiter", over, peerOver),
-      row(`silent death, ${leaseSeconds} s lease`, silent, peerSilent),
+      row(`takeover after a crash, ${leaseSeconds} s lease`, silent, peerSilent),
     ],
   );
   const worked = peerStopped.flatMap(({ workedOnMs }) => workedOnMs ?? []);
   console.log(
-    `\nA leader of client-go that was stopped and woke up worked on beside its successor for ${ms(quantile(worked, 0.5))} (median).`,
+    `\nA paused and resumed client-go leader kept working alongside its successor for ${ms(quantile(worked, 0.5))} (median).`,
   );
 };
 
@@ -238,7 +238,7 @@ try {
   const bearer = await readFile(await workerToken(lab, namespace, "worker"), "utf8");
   const [first, second] = controllers.map(({ server, caFile }) => makeCaller({ server, caFile, bearer }));
   if (first === undefined || second === undefined) throw new Error("two replicas are needed");
-  console.log(`${rounds} hand-overs, ${takeovers} takeovers, ${seconds} s a rate\n`);
+  console.log(`${rounds} hand-overs, ${takeovers} takeovers, ${seconds} s per throughput sample\n`);
   await latencies(lab, [first, second], namespace);
   await rates(lab, first, namespace);
   await Promise.all([first.close(), second.close()]);

@@ -21,7 +21,7 @@ const ask = (socket: TLSSocket, next: () => string | undefined): Promise<void> =
       if (end === -1) return;
       const length = /\r\ncontent-length: (\d+)/i.exec(head)?.[1];
       if (!head.startsWith("HTTP/1.1 200") || length === undefined)
-        return reject(new Error(`not 200 with a length: ${head}`));
+        return reject(new Error(`expected HTTP 200 with Content-Length, got: ${head}`));
       rest = end + headEnd.length + Number(length) - head.length;
       head = "";
     } else rest -= part.length;

@@ -161,16 +161,16 @@ try {
     for (const [name, peer] of Object.entries(peers))
       if (peer !== undefined)
         await compare(
-          `GET, to ${name}`,
+          `GET vs ${name}`,
           connections,
           () => rate(gateway, connections, ms, "GET"),
           () => rate(peer, connections, ms, "GET"),
         );
   for (const connections of [1, 16]) {
     const fresh = () => rate(gateway, connections, ms, "POST");
-    await compare("POST, to pgbench", connections, fresh, () => pgbench(connections));
+    await compare("POST vs pgbench", connections, fresh, () => pgbench(connections));
     await compare(
-      "POST again, to new",
+      "replayed POST vs new",
       connections,
       () => rate(gateway, connections, ms, "POST", "1"),
       fresh,
@@ -178,7 +178,7 @@ try {
   }
   table(["what", "connections", "ratio", "gateway", "the other", "processor: gateway", "the other"], rows);
   for (const [name, peer] of Object.entries(peers))
-    if (peer === undefined) console.log(`${name} is not installed: there is nothing to say about it`);
+    if (peer === undefined) console.log(`${name} is not installed: comparison skipped`);
 } finally {
   for (const child of children) child.kill();
 }

@@ -182,7 +182,7 @@ const advances = async (pauseMs: number): Promise<number[]> => {
 };
 
 console.log(
-  `${pairs} pairs of ${values.seconds} s, fsync ${values.durable ? "on" : "off"}; ratio of the time a transaction takes, guarded to unguarded: median (least – most)`,
+  `${pairs} pairs of ${values.seconds} s, fsync ${values.durable ? "on" : "off"}; ratio of the time a transaction takes, guarded to unguarded: median (min – max)`,
 );
 const lines: string[][] = [];
 for (const name of ["single", "transaction", "rows"] as const)

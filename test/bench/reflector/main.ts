@@ -69,7 +69,7 @@ for (const kind of ["leases", "pods"] as const) {
   const goal = goals[kind];
   if (goal !== undefined && ratio > goal) process.exitCode = 1;
   ratios.push(
-    `${kind}: heap of the cache ${ratio.toFixed(2)}x (${goal === undefined ? "kept whole" : `goal ≤ ${goal}x`}), whole heap ${(ours.total / peer.total).toFixed(2)}x, peak memory ${(ours.peakRss / peer.peakRss).toFixed(2)}x, time to the first whole list ${(ours.seconds / peer.seconds).toFixed(2)}x of the informer's`,
+    `${kind}: heap of the cache ${ratio.toFixed(2)}x (${goal === undefined ? "all fields kept" : `goal ≤ ${goal}x`}), whole heap ${(ours.total / peer.total).toFixed(2)}x, peak memory ${(ours.peakRss / peer.peakRss).toFixed(2)}x, initial list time ${(ours.seconds / peer.seconds).toFixed(2)}x of the informer's`,
   );
 }
 console.log(`${objectCount} objects of 1.6 KB, each cache in a process of its own`);

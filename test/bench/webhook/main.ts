@@ -80,7 +80,9 @@ const ask = ({ port, agent }: Server): Promise<number> =>
         let bytes = 0;
         answer.on("data", (part: Buffer) => (bytes += part.length));
         answer.on("end", () =>
-          answer.statusCode === 200 ? resolve(bytes) : reject(new Error(`answered ${answer.statusCode}`)),
+          answer.statusCode === 200
+            ? resolve(bytes)
+            : reject(new Error(`expected HTTP 200, got ${answer.statusCode}`)),
         );
       },
     );
@@ -130,7 +132,9 @@ const row = (name: string, server: Server) => [
   `${(1e6 / perCpu(server)).toFixed(0)} µs`,
 ];
 const kib = (size: number): string => `${(size / 1024).toFixed(1)} KiB`;
-console.log(`reviews of ${kib(body.length)}, answers of ${kib(bytes)}, over ${connections} kept connections`);
+console.log(
+  `reviews of ${kib(body.length)}, responses of ${kib(bytes)}, over ${connections} keep-alive connections`,
+);
 table(["server", "rate", "p50", "p99", "processor"], [row("node:https echo", echo), row("webhook", webhook)]);
 // Compare round by round so that background load affects both equally.
 const ratio = quantile(
@@ -139,6 +143,6 @@ const ratio = quantile(
 );
 console.log(
   `webhook: ${ratio.toFixed(2)}x of the echo's rate (goal ≥ ${goal}x); ` +
-    `per second of its processor ${(perCpu(webhook) / perCpu(echo)).toFixed(2)}x`,
+    `per CPU second ${(perCpu(webhook) / perCpu(echo)).toFixed(2)}x`,
 );
 if (ratio < goal) process.exitCode = 1;

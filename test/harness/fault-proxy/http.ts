@@ -1,5 +1,5 @@
 /**
- * An HTTP proxy that can be broken request by request: for the Kubernetes API and the coordinator.
+ * An HTTP proxy that injects per-request faults in front of the Kubernetes API and the coordinator.
  *
  *     await using proxy = await startHttpProxy({ target: server, tls: { ca, cert, key } });
  *     proxy.url, proxy.ca                                   // what clients connect to, and trust
@@ -14,21 +14,21 @@
  *     proxy.delay(lease, { beforeMs: 50, afterMs: 50 });
  *     proxy.duplicate(lease);
  *     const gate = proxy.hold(lease); await gate.arrived(2); gate.release();
- *     proxy.fault(match, step);                              // any other
+ *     proxy.fault(match, step);                              // a custom fault
  *     proxy.wire.halfOpen();                                 // its clients' TCP connections: see tcp.ts
- *     proxy.heal();                                          // all of them
+ *     proxy.heal();                                          // heals every fault
  *
  *     proxy.counts()   // { "update leases": 3, "update fencedresources/status": 1, … } since the start or reset()
- *     proxy.writes()   // the same, what changes something stored
+ *     proxy.writes()   // mutating requests only
  *     proxy.total({ resource: "leases" })
  *
- * Several faults may match one request: the first made is outermost, as the one nearest to the client. A request is
- * counted when it arrives, whatever becomes of it. A write that was taken in is forwarded even when its client left
- * meanwhile (a late write is real); reads and watches end with their client. Bearer tokens pass through; requests
- * without one are sent with the client certificate given in `tls`. When the server cannot be reached, the client's
- * connection is reset: the proxy never answers by itself unless told to. Connection upgrades are not forwarded.
+ * If several faults match a request, the first one added is nearest to the client. Requests are counted on arrival.
+ * A received write is forwarded even if its client disconnects, to reproduce late writes; reads and watches are
+ * cancelled. Bearer tokens pass through, and requests without one use the client certificate in `tls`. If the server
+ * is unreachable, the client's connection is reset. The proxy generates a response only for an injected fault.
+ * Connection upgrades are not forwarded.
  *
- * Clients speak HTTP/1.1 or HTTP/2; over HTTP/2 a reset concerns one stream, and `wire.cut()` the connection.
+ * Clients speak HTTP/1.1 or HTTP/2; over HTTP/2 a reset affects one stream, and `wire.cut()` the connection.
  */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from "node:http";

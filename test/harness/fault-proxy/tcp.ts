@@ -1,19 +1,19 @@
 /**
- * A TCP proxy that can be broken: for TLS passed through, PostgreSQL, or any other protocol.
+ * A TCP proxy that injects faults into TLS passthrough, PostgreSQL, or any other protocol.
  *
  *     await using proxy = await startTcpProxy({ target: { host: "127.0.0.1", port: 5432 } });
  *     connect(proxy.port);
  *     proxy.cut();                                // every connection is reset; new ones work
- *     using hole = proxy.halfOpen();              // nothing passes, and nobody is told: no FIN, no RST
- *     using oneWay = proxy.halfOpen("down");      // requests arrive, answers do not
+ *     using hole = proxy.halfOpen();              // silent partition: no FIN, no RST
+ *     using oneWay = proxy.halfOpen("down");      // requests arrive, responses do not
  *     using slow = proxy.delay(200, { jitterMs: 50, way: "up" });
- *     using thin = proxy.throttle(1000);          // bytes per second, connection and way
+ *     using thin = proxy.throttle(1000);          // bytes per second, per connection and direction
  *     using closed = proxy.refuse();              // new connections: ECONNREFUSED
- *     proxy.heal();                               // all of them
+ *     proxy.heal();                               // heals every fault
  *
- * A hole behaves as a partition does: what was sent into it arrives after it heals, unless the connection is cut
- * first. "Applied, but the answer is lost" is `halfOpen("down")`, then the write, then `cut()`. The one thing a proxy
- * cannot do is to leave a new connection without an answer: into a hole it opens, and stays silent.
+ * Data sent during `halfOpen` arrives after healing, unless the connection is cut first. To apply a write but lose
+ * its response, call `halfOpen("down")`, write, then `cut()`. Unlike in a real partition, new connections complete
+ * the TCP handshake before going silent.
  */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";

@@ -89,7 +89,7 @@ export const livingNotFenced = (history: readonly HistoryEvent[]): Violation[] =
     // When binding a boundary, the controller raises its mark for the holder (or none) before updating the Lease.
     if (told === attempt || told === nobody) return [];
     if (!bound || mark <= token || named(commits, event, start, end) !== "all the while") return [];
-    const message = `${boundary} refuses ${attempt} under ${token} for ${mark}, although the Lease names it`;
+    const message = `${boundary} rejected ${attempt} with token ${token} at high-water mark ${mark}, although the Lease names it`;
     return [{ invariant: "I3", resource, message, at: end }];
   });
 };
@@ -130,7 +130,7 @@ export const deadFromTheGrantOn = (history: readonly HistoryEvent[]): Violation[
       return enough && marks.some(({ boundary, at }) => boundary === now && at <= grant.end);
     });
     if (heard && (knows || now === undefined || restores.some(({ at }) => at <= grant.end))) return [];
-    const message = `${grant.attempt} was granted ${grant.token}, of which its boundary had not been told`;
+    const message = `${grant.attempt} was granted ${grant.token} before its boundary was advanced`;
     return [{ invariant: "I9", resource: grant.resource, message, at: grant.end }];
   });
 };
@@ -166,7 +166,7 @@ export const deadAfterTheGrant = (history: readonly HistoryEvent[]): Violation[]
     const newer = grants.find((grant) => grant.token > token && grant.end < at);
     if (newer === undefined || wanted !== boundary || (last !== undefined && last.boundary !== boundary))
       return [];
-    const message = `an effect under token ${token} by ${attempt} became durable at ${boundary} after ${newer.attempt} was told that ${newer.token} rules`;
+    const message = `an effect under token ${token} by ${attempt} became durable at ${boundary} after ${newer.attempt} was granted ${newer.token}`;
     return [{ invariant: "I9", resource, message, at }];
   });
 };

@@ -94,7 +94,7 @@ export const linearizable = (history: readonly HistoryEvent[], resource: string)
         violations.push({
           invariant: "order",
           resource,
-          message: `the ${over.what} of ${attempt} under ${token} was answered before anything allowed it`,
+          message: `the ${over.what} of ${attempt} under ${token} completed before that ownership could have begun`,
           at: over.end,
         });
       // Each call takes effect after its start, so the next ownership period begins after the latest start.
@@ -105,7 +105,7 @@ export const linearizable = (history: readonly HistoryEvent[], resource: string)
         violations.push({
           invariant: "order",
           resource,
-          message: `the ${revived.what} of ${attempt} under ${token} began after its release was answered`,
+          message: `the ${revived.what} of ${attempt} under ${token} began after its release completed`,
           at: revived.end,
         });
     }

@@ -69,8 +69,8 @@ export const renewedWhileNamed = (history: readonly HistoryEvent[]): Violation[]
     const was = named(commits, event, start, end);
     const wrong = outcome === "done" ? was === "never" : outcome === "refused" && was === "all the while";
     if (!wrong) return [];
-    const verb = outcome === "done" ? "renewed" : "was refused";
-    const message = `${attempt} ${verb} ${token}, which the Lease named ${was}`;
+    const verb = outcome === "done" ? "renewed" : "could not renew";
+    const message = `${attempt} ${verb} ${token}, but the Lease ${was === "never" ? "never" : "always"} named it during the call`;
     return [{ invariant: "I5", resource, message, at: end }];
   });
 };
@@ -99,7 +99,7 @@ export const lossesAskedFor = (history: readonly HistoryEvent[]): Violation[] =>
         ({ attempt, token, start }) => attempt === was.holder && token === was.token && start <= at,
       );
     if (!origins.every(unasked)) return [];
-    const message = `${before.lease?.holder} lost the Lease under token ${before.lease?.token}, and nobody had asked for that`;
+    const message = `${before.lease?.holder} lost the Lease under token ${before.lease?.token} without a release or force-release`;
     return [{ invariant: "I6", resource, message, at }];
   });
 };
@@ -158,7 +158,7 @@ export const progress = (history: readonly HistoryEvent[]): Violation[] => {
       const moments = [from, ...commits.map(({ at }) => at).filter((at) => at > from && at < to), to];
       const late = moments.find((at, index) => at - (moments[index - 1] ?? at) > calm.boundMs);
       if (late === undefined) return [];
-      const message = `${wait.attempt} waited for ${calm.boundMs} ms, and nobody was granted anything`;
+      const message = `${wait.attempt} waited for ${calm.boundMs} ms without any grant or renewal`;
       return [{ invariant: "I7", resource: wait.resource, message, at: late }];
     }),
   );

@@ -56,7 +56,7 @@ export const ownedTokens = (history: readonly HistoryEvent[]): Violation[] => {
   const check = (attempt: string, token: bigint, by: number, what: string, resource: string): Violation[] => {
     const at = since.get(`${attempt} ${token}`);
     if (at !== undefined && at <= by) return [];
-    const message = `${what} under token ${token} by ${attempt}, which no Lease named with it`;
+    const message = `${what} under token ${token} by ${attempt} matches no committed Lease`;
     return [{ invariant: "I3", resource, message, at: by }];
   };
   return [

@@ -6,7 +6,7 @@ import { failed, type Reason, type StatusExtras } from "../../../src/dev/memapi/
 
 /** The connection is refused, so the client knows that the request was not applied. */
 export const notConnected: Fault = async () => {
-  throw new TransportError(false, "unreachable", "nothing listens there");
+  throw new TransportError(false, "unreachable", "connection refused");
 };
 
 /** The request is not applied, but the client sees an unknown outcome. */

@@ -1,12 +1,12 @@
 #!/bin/bash
-# Namespaces and mounts of the box and of its nodes. Called by box.ts and node.ts.
-#   box.sh box CGROUP CMD…                    runs CMD in a box of its own: no uplink, and nothing left when it ends
-#   box.sh node CGROUP LAB ASSETS N COUNT     is machine N of COUNT, in the box
+# Sets up namespaces and mounts for the sandbox ("box") and its nodes. Called by box.ts and node.ts.
+#   box.sh box CGROUP CMD…                    runs CMD in a disposable sandbox without external network
+#   box.sh node CGROUP LAB ASSETS N COUNT     runs node N of COUNT inside the sandbox
 set -euo pipefail
 
 hierarchies() { awk '$3 == "cgroup" || $3 == "cgroup2" { print $2, $3 }' /proc/mounts | grep '^/sys/fs/cgroup' | sort -u; }
 
-# Version 2 hands controllers down only from cgroups without processes of their own.
+# cgroup v2 delegates controllers only from cgroups without processes of their own.
 hand_down() {
   local controller
   for controller in $(cat "$1/cgroup.controllers"); do
@@ -14,7 +14,7 @@ hand_down() {
   done
 }
 
-# Moves this process into the cgroup $1 of every hierarchy, made if it is not there.
+# Moves this process into the cgroup $1 of every hierarchy, creating it if needed.
 enter_cgroup() {
   local point type folder part
   while read -r point type; do
@@ -33,7 +33,7 @@ enter_cgroup() {
   done <<< "$(hierarchies)"
 }
 
-# In new namespaces: /sys and every cgroup hierarchy as they look from here.
+# Remounts /sys and every cgroup hierarchy inside the new namespaces.
 remount_cgroups() {
   local found point type name
   found=$(hierarchies)
@@ -63,7 +63,7 @@ box() {
   exec unshare --net --mount --pid --ipc --cgroup --fork --kill-child --mount-proc bash "$0" box_init "$@"
 }
 
-# Process 1 of the box: bash, because it reaps orphans.
+# PID 1 of the sandbox: bash, because it reaps orphans.
 box_init() {
   remount_cgroups
   ip link set lo up
@@ -82,7 +82,7 @@ node() {
   exec unshare --net --mount --pid --uts --ipc --cgroup --fork --kill-child --mount-proc bash "$0" node_init "$@"
 }
 
-# Process 1 of a node. Its disk is LAB/nodeN, which it sees as /run/node.
+# PID 1 of a node. Its disk is LAB/nodeN, which it sees as /run/node.
 node_init() {
   local lab=$1 assets=$2 n=$3 count=$4
   hostname "node$n"
@@ -107,7 +107,7 @@ node_init() {
   while :; do sleep 3600 & wait $!; done
 }
 
-# Runs a service of the node, again and again, as an init system would.
+# Runs a node service and restarts it, as an init system would.
 keep() {
   local n=$1 name=$2
   shift 2
@@ -117,7 +117,7 @@ keep() {
   done &
 }
 
-# Covers every folder of the machine that a node writes to. Nothing is made on the machine's own disk.
+# Mounts over every directory that a node writes to, leaving the host's directories untouched.
 node_mounts() {
   local node=$1 logs=$2 assets=$3
   mount --make-rshared /
@@ -145,7 +145,7 @@ node_network() {
   echo 1 > /proc/sys/net/ipv4/ip_forward
 }
 
-# kubelet writes these for the whole kernel. It gets files that already hold what it wants.
+# kubelet sets these kernel-wide sysctls. Give it private files that already hold the expected values.
 node_sysctls() {
   local entry name
   mkdir -p /run/sysctl

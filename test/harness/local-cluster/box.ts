@@ -58,7 +58,7 @@ export const startBox = async (command: readonly string[], options: BoxOptions =
     child.once("exit", (code, signal) => resolve(code ?? 128 + (signals[signal ?? ""] ?? 0)));
   });
   const id = identify(child.pid ?? 0);
-  if (!id) throw new ClusterError("the box did not start");
+  if (!id) throw new ClusterError("the sandbox did not start");
   writeFileSync(path.join(folder, "pids", "box"), JSON.stringify(id));
   return { folder, process: id, exited, [Symbol.asyncDispose]: () => removeLab(folder) };
 };

@@ -90,7 +90,7 @@ const quotaFiles = (cgroup: string): { quota: string; period?: string } | undefi
 /** Throttles a cgroup to 0.1% of a CPU. Returns a function that restores its quota. */
 export const starve = (cgroup: string): (() => void) => {
   const { quota, period } = quotaFiles(cgroup) ?? {};
-  if (quota === undefined) throw new Error(`${cgroup}: no hierarchy here limits processor time`);
+  if (quota === undefined) throw new Error(`${cgroup}: cannot throttle without the cgroup cpu controller`);
   const before = readFileSync(quota, "utf8");
   if (period === undefined) {
     writeFileSync(quota, "1000 1000000");

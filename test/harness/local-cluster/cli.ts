@@ -112,7 +112,7 @@ const down = async (): Promise<void> => {
 const status = async (): Promise<void> => {
   const state = readUp();
   const { lab, nodes } = state;
-  console.log(`server      ${lab.access.server}${nodes > 0 ? "  (inside the box)" : ""}`);
+  console.log(`server      ${lab.access.server}${nodes > 0 ? "  (inside the sandbox)" : ""}`);
   console.log(`kubeconfig  ${lab.access.kubeconfig}`);
   console.log(`logs        ${path.join(lab.folder, "logs")}`);
   console.log(`level       ${nodes > 0 ? `nodes: ${nodes}` : "api: no nodes, no pods"}`);
@@ -134,7 +134,7 @@ const kubectl = async (args: string[]): Promise<void> => {
 const shell = async (): Promise<void> => {
   const state = readUp();
   const env = await shellEnvironment(state.lab.access, { helm: state.nodes > 0 });
-  const speaks = state.nodes > 0 ? "kubectl and helm speak" : "kubectl speaks";
+  const speaks = state.nodes > 0 ? "kubectl and helm connect" : "kubectl connects";
   console.error(`${speaks} to the test cluster here; exit ends this shell, the cluster stays up`);
   process.exitCode = await run(reaching(state, [process.env["SHELL"] || "/bin/sh"]), { env });
 };
@@ -153,7 +153,7 @@ const serve = async ({ nodes }: { nodes: number }): Promise<void> => {
 /** Runs a cluster with nodes inside the sandbox until this process is killed. */
 const serveInside = async ({ nodes }: { nodes: number }): Promise<void> => {
   const box = surroundingBox();
-  if (!box) throw new ClusterError("this command is for the inside of a box");
+  if (!box) throw new ClusterError("this command must run inside the sandbox");
   const lab = await startNodes({ nodes });
   await loadImage(lab, tag);
   writeFileSync(path.join(box, "up.json"), JSON.stringify({ nodes, lab: lab.state } satisfies Up));
@@ -161,23 +161,23 @@ const serveInside = async ({ nodes }: { nodes: number }): Promise<void> => {
 };
 
 const program = new Command("npm run cluster --")
-  .description("A real Kubernetes on this machine, for tests and for trying things out.")
+  .description("Run a local Kubernetes cluster for tests and experiments.")
   .addHelpText(
     "after",
     `
 Examples:
   npm run cluster -- up                       etcd and API server (no root needed)
   npm run cluster -- up --nodes 2             two nodes that run pods (root, Linux)
-  npm run cluster -- shell                    kubectl and helm speak to it there
+  npm run cluster -- shell                    shell with kubectl and helm configured
   npm run cluster -- kubectl get pods -A
   npm run cluster -- kubectl run hello --image=localhost/busybox:1 -- sleep 600
   npm run cluster -- run npx vitest run --project e2e
   npm run cluster -- down
 
 Nodes have the images busybox:1, localhost/pause:1 and ${repository}:${tag}, built from this checkout:
-there is no way out to a registry. In the shell, follow docs/getting-started/first-job.md with
+there is no access to a registry. In the shell, follow docs/getting-started/first-job.md with
 IMAGE_REPOSITORY=${repository}.
-No kubeconfig of yours is read or changed.`,
+Your kubeconfig is never read or changed.`,
   )
   .enablePositionalOptions()
   .exitOverride();
@@ -185,14 +185,14 @@ No kubeconfig of yours is read or changed.`,
 program
   .command("up")
   .description("start the cluster and leave it running")
-  .option("-n, --nodes <N>", "nodes that run pods, 0 to 9; 0 is API server alone", count, 0)
+  .option("-n, --nodes <N>", "nodes that run pods, 0 to 9; 0 runs only the control plane", count, 0)
   .action(up);
-program.command("down").description("end it and remove everything it left").action(down);
-program.command("status").description("show where it is and how it does").action(status);
-program.command("shell").description("a shell in which kubectl speaks to it").action(shell);
+program.command("down").description("stop the cluster and delete its data").action(down);
+program.command("status").description("show the cluster's address, paths and health").action(status);
+program.command("shell").description("open a shell with kubectl configured for the cluster").action(shell);
 program
   .command("kubectl")
-  .description("kubectl against it, and against nothing else")
+  .description("run kubectl against the test cluster")
   .argument("[args...]")
   .helpOption(false)
   .allowUnknownOption()
@@ -200,7 +200,7 @@ program
   .action(kubectl);
 program
   .command("run")
-  .description("run a command in a box of its own, in which tests can start nodes")
+  .description("run a command in a new sandbox, where tests can start nodes")
   .argument("<command...>")
   .allowUnknownOption()
   .passThroughOptions()

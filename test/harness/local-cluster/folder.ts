@@ -56,7 +56,7 @@ export const makeLabFolder = async (id = randomBytes(4).toString("hex")): Promis
   mkdirSync(root, { recursive: true, mode: 0o700 });
   if (statSync(root).uid !== process.getuid?.())
     throw new ClusterError(
-      `${root} belongs to another user: set FENCELINE_CLUSTER_DIR to a folder of your own`,
+      `${root} belongs to another user: set FENCELINE_CLUSTER_DIR to a directory that you own`,
     );
   const folder = path.join(root, id);
   mkdirSync(folder);

@@ -12,7 +12,9 @@ declare module "vitest" {
 /** Starts a two-node cluster in the current sandbox, shared by all test files that run pods. */
 export const setup = async (project: TestProject): Promise<() => Promise<void>> => {
   if (!surroundingBox())
-    throw new ClusterError("pods run in a box: npm run cluster -- run npx vitest run --project e2e");
+    throw new ClusterError(
+      "tests with pods require the sandbox: npm run cluster -- run npx vitest run --project e2e",
+    );
   forgetStrays();
   const lab = await startNodes({ nodes: 2 });
   project.provide("nodes", lab.state);

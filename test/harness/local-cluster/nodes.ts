@@ -82,7 +82,7 @@ const quickFlags: Required<ComponentFlags> = {
 /** Starts a control plane, DNS and nodes. Must run in a sandbox (see `runInBox`). */
 export const startNodes = async ({ nodes = 1, flags = {}, id }: NodesOptions = {}): Promise<NodesLab> => {
   if (!surroundingBox())
-    throw new ClusterError("pods run in a box only: start this with npm run cluster -- run COMMAND");
+    throw new ClusterError("nodes require the sandbox: start this with npm run cluster -- run COMMAND");
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > 9)
     throw new ClusterError(`a cluster has 1 to 9 nodes, not ${nodes}`);
   const assets = await findAssets();

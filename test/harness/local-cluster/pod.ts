@@ -154,7 +154,8 @@ export class PodHandle {
       metadata: { uid: string };
       spec: { nodeName?: string };
     };
-    if (!pod.spec.nodeName) throw new ClusterError(`pod ${this.namespace}/${this.name} is on no node`);
+    if (!pod.spec.nodeName)
+      throw new ClusterError(`pod ${this.namespace}/${this.name} is not scheduled to a node`);
     const found = findCgroup(this.#nodeCgroup(pod.spec.nodeName), `pod${pod.metadata.uid}`);
     if (!found) throw new ClusterError(`pod ${this.namespace}/${this.name} has no cgroup on its node`);
     return found;

@@ -65,7 +65,8 @@ export const until = async <T>(
   for (;;) {
     const result = await probe();
     if (result !== undefined && result !== false) return result;
-    if (performance.now() > deadline) throw new ClusterError(`${what}: not within ${timeoutMs / 1000} s`);
+    if (performance.now() > deadline)
+      throw new ClusterError(`${what}: timed out after ${timeoutMs / 1000} s`);
     await sleep(everyMs);
   }
 };

@@ -22,40 +22,40 @@ export interface Missing {
 const programs: Record<Purpose, readonly (readonly [program: string, use: string, debianPackage: string])[]> =
   {
     api: [
-      ["openssl", "makes the cluster's certificates", "openssl"],
-      ["setpriv", "ends the cluster with its owner", "util-linux"],
+      ["openssl", "generates the cluster's certificates", "openssl"],
+      ["setpriv", "stops the cluster when its parent exits", "util-linux"],
       ["flock", "lets one process build at a time", "util-linux"],
     ],
     nodes: [
-      ["unshare", "makes the box", "util-linux"],
-      ["nsenter", "enters it", "util-linux"],
-      ["ip", "makes its network", "iproute2"],
-      ["iptables", "serves kube-proxy and cuts pods off", "iptables"],
+      ["unshare", "creates the sandbox", "util-linux"],
+      ["nsenter", "enters the sandbox", "util-linux"],
+      ["ip", "configures the sandbox network", "iproute2"],
+      ["iptables", "is needed for kube-proxy and network partitions", "iptables"],
       ["sysctl", "lets nodes forward packets", "procps"],
       ["containerd", "runs containers", "containerd"],
       ["ctr", "loads images", "containerd"],
       ["runc", "runs containers", "runc"],
       ["/usr/lib/cni/bridge", "connects pods", "containernetworking-plugins"],
-      ["busybox", "is what test pods run", "busybox-static"],
+      ["busybox", "runs in test pods", "busybox-static"],
       ["buildah", "builds the image", "buildah"],
     ],
-    cluster: [["promtool", "tries alerts and dashboard", "prometheus"]],
+    cluster: [["promtool", "tests the alerts and dashboard", "prometheus"]],
     e2e: [],
     postgres: [
-      ["setpriv", "ends the servers with their owner", "util-linux"],
+      ["setpriv", "stops the servers when their parent exits", "util-linux"],
       ["/usr/sbin/pgbouncer", "is the pooler between workers and server", "pgbouncer"],
       ["/usr/sbin/nginx", "is a service behind the gateway", "nginx-light"],
       [
         "/usr/lib/python3/dist-packages/psycopg/__init__.py",
-        "is what workers in Python use",
+        "is the driver for Python workers",
         "python3-psycopg",
       ],
     ],
     sdk: [["/usr/bin/pip3", "installs Stripe's Python SDK", "python3-pip"]],
     model: [
       ["spin", "checks the model of the protocol", "spin"],
-      ["cc", "compiles its search", "gcc"],
-      ["/usr/include/stdio.h", "compiles its search", "libc6-dev"],
+      ["cc", "is needed to compile the Spin verifier", "gcc"],
+      ["/usr/include/stdio.h", "is needed to compile the Spin verifier", "libc6-dev"],
     ],
   };
 
@@ -69,9 +69,9 @@ const missingPostgres = (find: () => string, reason: string, debianPackage: stri
   }
 };
 const missingServer = (): Missing[] =>
-  missingPostgres(serverPrograms, "a PostgreSQL server keeps the fence", "postgresql-15");
+  missingPostgres(serverPrograms, "a PostgreSQL server is needed to test the guard", "postgresql-15");
 const missingClient = (): Missing[] =>
-  missingPostgres(clientPrograms, "psql asks a database", "postgresql-client-15");
+  missingPostgres(clientPrograms, "psql queries the test databases", "postgresql-client-15");
 
 /** Debian packages required to run every test level. */
 export const allPackages = (): string[] => [
@@ -115,7 +115,7 @@ const missingBuilder = async (): Promise<Missing[]> => {
 /** Tries to create namespaces and cgroups, because even root may lack the privileges. */
 const missingRights = async (): Promise<Missing[]> => {
   if (process.getuid?.() !== 0)
-    return [fact("root", "pods need root: network, mounts and cgroups of their own")];
+    return [fact("root", "pods need root to create networks, mounts and cgroups")];
   const found: Missing[] = [];
   const isolate = [
     "--net",
@@ -130,7 +130,7 @@ const missingRights = async (): Promise<Missing[]> => {
   ];
   if (isThere("unshare"))
     await exec("unshare", isolate).catch((error: Error) =>
-      found.push(fact("namespaces", `this machine lets even root make no namespaces: ${error.message}`)),
+      found.push(fact("namespaces", `cannot create namespaces, even as root: ${error.message}`)),
     );
   if (hierarchies().length === 0) found.push(fact("cgroups", "no cgroups are mounted on /sys/fs/cgroup"));
   for (const point of hierarchies()) {
@@ -139,7 +139,7 @@ const missingRights = async (): Promise<Missing[]> => {
       mkdirSync(probe);
       rmdirSync(probe);
     } catch {
-      found.push(fact("cgroups", `no cgroup can be made in ${point}`));
+      found.push(fact("cgroups", `cannot create a cgroup in ${point}`));
     }
   }
   return found;
@@ -148,7 +148,7 @@ const missingRights = async (): Promise<Missing[]> => {
 /** Lists the prerequisites that this machine lacks for `purpose`. */
 export const missing = async (purpose: Purpose): Promise<Missing[]> => {
   if (process.platform !== "linux" || !existsSync("/proc/self/stat"))
-    return [fact("linux", "the test cluster runs on Linux alone")];
+    return [fact("linux", "the test cluster requires Linux")];
   if (purpose === "model" || purpose === "sdk") return missingPrograms(purpose);
   if (purpose === "postgres") return [...missingPrograms("postgres"), ...missingServer()];
   const withNodes = purpose === "nodes" || purpose === "e2e";

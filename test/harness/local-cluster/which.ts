@@ -26,9 +26,7 @@ export const chooseCluster = (env: NodeJS.ProcessEnv): Choice => {
     const [set, missing] = kubeconfig
       ? ["FENCELINE_TEST_KUBECONFIG", "FENCELINE_TEST_CONTEXT"]
       : ["FENCELINE_TEST_CONTEXT", "FENCELINE_TEST_KUBECONFIG"];
-    throw new ClusterError(
-      `${set} is set but ${missing} is not: a test cluster is named by both or not at all`,
-    );
+    throw new ClusterError(`${set} is set but ${missing} is not: set both or neither`);
   }
   const assets = env["KUBEBUILDER_ASSETS"];
   if (assets) return { kind: "assets", assets };
@@ -89,13 +87,13 @@ const demandLabel = async (cluster: Cluster) => {
   if (found !== value)
     throw new ClusterError(
       `the cluster of context ${cluster.context} is not marked as a test cluster: ` +
-        `if its loss would not matter, run kubectl label namespace kube-system ${key}=${value}`,
+        `if it is disposable, run kubectl label namespace kube-system ${key}=${value}`,
     );
 };
 
 const openKind = async (): Promise<Opened> => {
   await exec("docker", ["info"], { signal: AbortSignal.timeout(10_000) }).catch((error: Error) => {
-    throw new ClusterError(`FENCELINE_TEST_KIND=1 needs Docker, which does not answer: ${error.message}`);
+    throw new ClusterError(`FENCELINE_TEST_KIND=1 needs Docker, which is not responding: ${error.message}`);
   });
   const folder = await makeLabFolder();
   const name = path.basename(folder);
@@ -112,7 +110,7 @@ const openKind = async (): Promise<Opened> => {
     "--wait=180s",
   ]).catch(async (error: Error) => {
     await removeLab(folder);
-    throw new ClusterError(`kind could not make a cluster: ${error.message}`);
+    throw new ClusterError(`kind could not create a cluster: ${error.message}`);
   });
   const access = await reach({ kubeconfig, context: `kind-${name}`, folder, kubectl: await findKubectl() });
   return { access, close: end };

@@ -12,7 +12,7 @@ export const rules = async (): Promise<Map<string, string>> =>
 
 /** Formats the table row for a removed rule. */
 export const removedLine = ({ rule, search }: Removal, says: string, { broken, states }: Verdict): string => {
-  if (broken === undefined) throw new Error(`nothing breaks without ${rule} in ${states} states`);
+  if (broken === undefined) throw new Error(`no violation found without ${rule} in ${states} states`);
   const { invariant, steps } = broken;
   return `| \`${rule}\` | ${says} | ${invariant} | ${search === "first" ? "≤ " : ""}${steps} |`;
 };
@@ -26,36 +26,43 @@ const shown = (scenario: Scenario): string =>
 /** Formats the table row for a scenario without violations. */
 export const wholeLine = (scenario: Scenario, { broken, states }: Verdict): string => {
   if (broken !== undefined)
-    throw new Error(`${scenario.name}: ${broken.invariant} breaks in ${broken.steps} steps`);
+    throw new Error(`${scenario.name}: ${broken.invariant} is violated after ${broken.steps} steps`);
   return `| ${scenario.name} | \`${shown(scenario)}\` | ${states.toLocaleString("en-US")} |`;
 };
 
-export const page = (
-  whole: readonly string[],
-  removed: readonly string[],
-): string => `# A model of the protocol
+export const page = (whole: readonly string[], removed: readonly string[]): string => `# Protocol model
 
 <!-- The tables are written by \`npm run model\`. -->
 
-\`fenceline.pml\` is the protocol of \`docs/concepts/protocol.md\` for one resource, in Promela: coordinators with stale caches and lost answers, the controller's part, a boundary, and a world that deletes, copies and restores. Time does not occur in it: a Lease may be taken from its holder at any moment, so what holds here holds for every clock. \`npm run model\` checks it with Debian's \`spin\` and \`gcc\`, within about two minutes and 2.5 GB, and writes this page; the ordinary test run does the same within smaller bounds.
+\`fenceline.pml\` models [the protocol](../../concepts/protocol.md) for one resource in Promela. It includes coordinators with stale caches and lost responses, the controller, a boundary, and deletions, copies and restores. The model is untimed: a Lease can be taken over at any moment, so the results do not depend on clocks.
 
-## Nothing breaks
+\`npm run model\` checks the model with Debian's \`spin\` and \`gcc\` and regenerates this page. It needs about two minutes and 2.5 GB of memory. The default test run uses smaller bounds.
 
-Every state within these bounds was visited, and I1 to I6, I8 and I9 hold in all of them. (I7 is about time: the simulation judges it.)
+## Verified scenarios
 
-| what happens | bounds | states |
+Every state within these bounds was visited, and I1 to I6, I8 and I9 hold in all of them. I7 depends on time, so the simulation checks it instead.
+
+| scenario | bounds | states |
 | --- | --- | --- |
 ${whole.join("\n")}
 
-## Without a rule, something does
+## Rule removals
 
-Each rule was left out alone. Steps: length of the shortest way to the broken invariant, or of the one that was found.
+Removing any one rule violates an invariant. The steps column gives the length of the shortest counterexample, or an upper bound (≤).
 
-| rule | what it says | breaks | steps |
+| rule | requirement | breaks | steps |
 | --- | --- | --- | --- |
 ${removed.join("\n")}
 
-## What it leaves out
+## Limitations
 
-Waiting, terms, lock-delay and everything else about time; \`ended\`; identities; the noticed restore with its safety jump, retirement and sealing of sequences; \`OnFirstWrite\` and the mode \`Once\`; renewals that testify to a restore. An update of unknown outcome that lands late is the update of a replica whose answer nobody reads. A restored etcd goes on with higher versions here, as after \`--bump-revision\`. The two rules of the PostgreSQL guard, its row lock and its second comparison, are shown by running PostgreSQL.
+The model omits:
+
+- Waiting, lease durations, lock delay and all other timing.
+- \`ended\` and caller identities.
+- Detected restores and their safety jump, including renewals that reveal a restore.
+- Retiring and sealing sequences.
+- \`OnFirstWrite\` and the \`Once\` mode.
+
+A late update with an unknown outcome is modeled as an update by a replica whose response is never read. A restored etcd continues with higher revisions, as after \`--bump-revision\`. The PostgreSQL guard's row lock and second comparison are tested on a real server instead.
 `;

@@ -62,11 +62,12 @@ export const check = async (
     const [, expression, steps] = /assertion violated (.+) \(at depth (\d+)\)/.exec(stdout) ?? [];
     if (expression !== undefined) {
       const invariant = (await invariants()).get(bare(expression));
-      if (invariant === undefined) throw new Error(`an assertion without a name: ${expression}`);
+      if (invariant === undefined)
+        throw new Error(`violated assertion has no invariant comment: ${expression}`);
       return { states, broken: { invariant, steps: Number(steps) } };
     }
     const whole = /errors: 0/.test(stdout) && !/not completed|too small|out of memory/.test(stdout);
-    if (!whole) throw new Error(`the search did not end: ${stdout.slice(0, 2000)}`);
+    if (!whole) throw new Error(`the Spin search is incomplete: ${stdout.slice(0, 2000)}`);
     return { states, broken: undefined };
   } finally {
     await rm(folder, { recursive: true, force: true });

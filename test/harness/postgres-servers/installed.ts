@@ -9,7 +9,7 @@ const homes = ["17", "16", "15"].map((version) => `/usr/lib/postgresql/${version
 const homeOf = (program: string, debianPackage: string): string => {
   const found = homes.toReversed().find((home) => existsSync(path.join(home, program)));
   if (found !== undefined) return found;
-  throw new Error(`there is no ${program} of PostgreSQL: apt-get install ${debianPackage}`);
+  throw new Error(`PostgreSQL program ${program} not found: apt-get install ${debianPackage}`);
 };
 
 /** Directory of the system's server binaries. Throws if they are not installed. */

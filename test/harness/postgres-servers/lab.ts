@@ -35,7 +35,7 @@ export const serverUser = (): User => {
   );
   const [, , uid, gid] = line[0]?.split(":") ?? [];
   if (uid === undefined || gid === undefined)
-    throw new Error("there is no user postgres or nobody to run servers as: make one");
+    throw new Error("cannot run PostgreSQL as root: create the user postgres or nobody");
   return { uid: Number(uid), gid: Number(gid) };
 };
 

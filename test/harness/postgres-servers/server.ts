@@ -162,7 +162,7 @@ export class PostgresServer {
 
   /** Takes a cold copy of the data directory, like a volume snapshot. The server must be stopped. */
   async copy(options: ServerOptions = this.#options): Promise<PostgresServer> {
-    if (this.#child !== undefined) throw new Error("stop the server before its folder is copied");
+    if (this.#child !== undefined) throw new Error("stop the server before copying its data directory");
     return new PostgresServer(this.#lab, copyOf(this.#lab, this.folder), await freePort(), options);
   }
 

@@ -42,7 +42,7 @@ const install = async (purpose: Purpose, say: (line: string) => void): Promise<v
   for (const { name, reason, packages } of wanted)
     say(`installing ${packages.join(" ")} for ${name}: ${reason}`);
   if (!aptGet("update") || !aptGet("install", "-y", "--no-install-recommends", ...names))
-    say(`apt-get could not install ${names.join(" ")}: as root, see what it printed above`);
+    say(`apt-get could not install ${names.join(" ")}: it requires root; see its output above`);
 };
 
 /** Describes missing prerequisites and the fix in one line. Returns undefined if none are missing. */

@@ -65,7 +65,7 @@ const unconditional = edit(client, "if (!uid || !resourceVersion)", "if (name ==
 export const mutants: readonly Mutant[] = [
   rule(
     "credit_uid",
-    "credit counts only under the Lease's own uid",
+    "a reserved token range is valid only for the Lease UID it was written for",
     edit(lease, "!lease.terminating && lease.credit?.uid === lease.uid ?", "!lease.terminating ?"),
   ),
   rule(
@@ -81,7 +81,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "reserve_after_read",
-    "a block is reserved after the Lease was read, and thrown away when it is read again",
+    "a token range is reserved after the Lease is read, and discarded on a reread",
     edit(
       commit,
       "const block = await chooseToken(deps, resource, view);",
@@ -97,13 +97,13 @@ export const mutants: readonly Mutant[] = [
     ),
     edit(
       commit,
-      "/** `freeSince` is",
-      "const blocks = new WeakMap<CoordinatorDeps, Map<string, ReservedToken>>();\n\n/** `freeSince` is",
+      "export const commitGrant =",
+      "const blocks = new WeakMap<CoordinatorDeps, Map<string, ReservedToken>>();\n\nexport const commitGrant =",
     ),
   ),
   rule(
     "commit_uid",
-    "a commit carries the uid",
+    "a commit is conditional on the Lease UID",
     unconditional,
     edit(
       leases,
@@ -113,7 +113,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "commit_version",
-    "and the version that was read",
+    "a commit is conditional on the resourceVersion that was read",
     edit(
       leases,
       "typed(await client.update(leaseKind, leaseDraft(read, change), signal), resource),",
@@ -129,7 +129,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "reread_fresh",
-    "after an unknown outcome the Lease itself is read, and not what was meant to be written",
+    "after an unknown outcome, the Lease is reread from the API server",
     edit(
       commit,
       "const now = await readFresh(deps, resource);\n      const view = now?.lease.view;\n      if (now === undefined || view === undefined",
@@ -141,7 +141,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "reread_credit",
-    "and must have a valid credit",
+    "the reread Lease must have a valid reserved token range",
     edit(
       commit,
       'view === undefined || claim(view, me).kind !== "mine") return again;\n      if (view',
@@ -150,12 +150,12 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "reread_hash",
-    "and the hash that was compared",
+    "the reread Lease must have the boundary hash that was compared",
     edit(commit, "if (view.boundary !== access.hash) return done(unguarded(resource));", ""),
   ),
   rule(
     "reread_token",
-    "and its token is the one that counts",
+    "the grant uses the token in the reread Lease",
     edit(
       commit,
       "return advanceBoundary(deps, guarded, now);",
@@ -165,7 +165,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_kept",
-    "told is the boundary that was compared, not the one of the cache by now",
+    "the advance goes to the boundary that was compared, even if the cached spec changed",
     edit(
       advance,
       "const { resource, me, access } = guarded;\n  const key",
@@ -178,7 +178,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "keep_commit",
-    "a commit is not undone because the boundary did not answer",
+    "a commit is not rolled back when the boundary does not respond",
     edit(advance, "lossReason } from", "lossReason, renewed, validCredit } from"),
     edit(
       advance,
@@ -198,7 +198,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_first",
-    "the first answer passes step 4",
+    "a new grant advances the boundary",
     edit(
       commit,
       "return advanceBoundary(deps, guarded, { lease: written.object });",
@@ -207,7 +207,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_repeat",
-    "the repeated attempt does",
+    "a repeated acquire advances the boundary",
     edit(
       acquire,
       "return advanceBoundary(deps, { ...acquisition, ...guarded }, { lease: written.object });",
@@ -216,7 +216,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_reread",
-    "the re-read does",
+    "a grant confirmed by a reread advances the boundary",
     edit(
       commit,
       "return advanceBoundary(deps, guarded, now);",
@@ -225,7 +225,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "create_empty",
-    "a Lease is made without holder and credit",
+    "a Lease is created without a holder or reserved token range",
     edit(
       acquire,
       'import { commitGrant } from "./commit.ts";',
@@ -266,17 +266,17 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "hash_uid",
-    "the boundary's hash covers the Lease's uid",
+    "the boundary hash includes the Lease UID",
     edit("src/boundary/registry.ts", ".update([leaseUid, resource", ".update([resource"),
   ),
   rule(
     "hash_spec",
-    "and what the resource says of its boundary",
+    "the boundary hash includes the boundary spec",
     edit("src/boundary/registry.ts", "resource.boundary.text, through]", "resource.boundary.type]"),
   ),
   rule(
     "switch_order",
-    "the target's mark is raised before the Lease is bound to it",
+    "a new boundary's high-water mark is raised before the Lease is bound to it",
     edit(
       reconcile,
       'const advanced = await raiseMark(access.boundary, target, signal);\n      if (advanced.outcome === "refused") {',
@@ -294,7 +294,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "compare_commit",
-    "the hash is compared before a commit",
+    "the boundary hash is compared before a commit",
     edit(
       acquire,
       "const bound = await resolveBoundary(deps, acquisition, view);\n  if",
@@ -305,7 +305,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "compare_repeat",
-    "and before a repeated acquire",
+    "the boundary hash is compared before a repeated acquire",
     edit(
       acquire,
       "const guarded = await resolveBoundary(deps, acquisition, view);\n  if",
@@ -319,7 +319,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_after_commit",
-    "the boundary learns of a token after its commit",
+    "the boundary is advanced only after the token is committed",
     edit(
       commit,
       "const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);\n  const written = await deps.leases.write(resource, known.lease, change);\n  switch",
@@ -331,7 +331,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_before_answer",
-    "and before its answer",
+    "the boundary is advanced before the grant is returned",
     edit(
       advance,
       "const advanced = await access.boundary.advance(token, me);",
@@ -340,7 +340,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_strict",
-    "a mark yields to a higher token, or to its own attempt, alone",
+    "an advance needs a higher token, or the same token and attempt",
     edit(
       boundary,
       "const same = token === state.granted && holder === state.holder;",
@@ -349,7 +349,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "never_lower",
-    "no advance lowers a mark",
+    "an advance never lowers the high-water mark",
     edit(
       boundary,
       "if (token <= state.granted && !same) return",
@@ -358,7 +358,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "renew_token",
-    "a renewal shows the Lease's token",
+    "a renewal must present the Lease's token",
     edit(
       lease,
       'lease.holder === me && credit.token === token) return { kind: "renew" };',
@@ -367,7 +367,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "renew_credit",
-    "and the Lease's credit is valid",
+    "a renewal requires a valid reserved token range",
     edit(
       lease,
       "const credit = validCredit(lease);\n  if (credit !== undefined && lease.holder === me && credit",
@@ -376,7 +376,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "no_means_fresh",
-    "only a Lease read fresh says that a right is lost",
+    "lease loss is reported only after an uncached read",
     edit(
       keep,
       'const hopeful = cached !== undefined && renewal(cached.lease.view, me, token).kind === "renew";',
@@ -385,7 +385,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "release_match",
-    "a release shows attempt and token",
+    "a release must match the holder's attempt and token",
     edit(
       keep,
       'if (decided.kind === "renew") return true;\n      return { outcome',
@@ -394,7 +394,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "release_version",
-    "and carries the version that was read",
+    "a release is conditional on the resourceVersion that was read",
     edit(
       keep,
       "deps.leases.write(resource, known.lease, how.change(known));",
@@ -403,7 +403,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "closed_refuses",
-    "a closed boundary refuses advances too",
+    "a closed boundary rejects advances",
     edit(
       boundary,
       'if (closing !== undefined) return { outcome: "closed", closing };\n        const same',
@@ -412,7 +412,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "advance_opens",
-    "and no advance opens it",
+    "an advance does not reopen a closed boundary",
     edit(
       boundary,
       'if (closing !== undefined) return { outcome: "closed", closing };\n        const same',
@@ -421,7 +421,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "reopen_read",
-    "the Lease is read after the closing was seen",
+    "reopening uses a Lease read after the closure was observed",
     edit(
       reconcile,
       "const opened = await reopen(context, access,",
@@ -430,7 +430,7 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "reopen_closing",
-    "a boundary is opened only if it is still closed by what was seen",
+    "reopening applies only to the closure that was observed",
     edit(
       boundary,
       'if (closing !== expected) return { outcome: "closed", closing };',
@@ -439,17 +439,21 @@ export const mutants: readonly Mutant[] = [
   ),
   rule(
     "reopen_max",
-    "and opening lowers no mark",
+    "reopening never lowers the high-water mark",
     edit(
       boundary,
       'if (token > state.granted) state = { ...state, granted: token, holder };\n        noteMark("reopen");',
       'state = { ...state, granted: token, holder };\n        noteMark("reopen");',
     ),
   ),
-  rule("effect_atomic", "compare and effect are one step", edit(boundary, "open.add(transaction);", "")),
+  rule(
+    "effect_atomic",
+    "the token check and the effect are atomic",
+    edit(boundary, "open.add(transaction);", ""),
+  ),
   rule(
     "effect_token",
-    "an effect without a token is refused",
+    "an effect without a token is rejected",
     edit(
       boundary,
       'if (token === noToken) return "missing_fencing_token";',
@@ -468,12 +472,12 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "renewals-unseen",
-    "a renewal does not count as a change of the record",
+    "a renewal does not reset the expiry timer",
     edit(observation, 'lease.renewTime ?? "", lease.unclean]', "lease.unclean]"),
   ),
   slip(
     "spent-twice",
-    "the last token of the credit is given once more",
+    "the most recent token is granted again",
     edit(
       lease,
       "const next = (credit.token + 1n) as Token;\n  return",
@@ -482,7 +486,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "beyond-the-ceiling",
-    "one token more than the credit has",
+    "a token beyond the reserved range is granted",
     edit(
       lease,
       "return next <= credit.ceiling && next > floor",
@@ -491,7 +495,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "conflict-is-ours",
-    "a conflict is read as somebody's repeat of our own write",
+    "a write conflict is treated as a successful duplicate of the same write",
     edit(
       commit,
       'case "conflict":\n    case "gone":',
@@ -504,7 +508,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "fresh-from-the-cache",
-    "what has to be read fresh comes from the cache where there is one",
+    "an uncached read is served from the cache",
     edit(
       "src/coordinator/lease-cache.ts",
       "const before = cache.get(resource)?.lease.view.resourceVersion;",
@@ -518,7 +522,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "mark-ignored",
-    "a block is reserved without regard to the boundary's mark",
+    "token reservation ignores the boundary's high-water mark",
     edit(
       "src/token-store/block.ts",
       "const base = higher(ceiling, upTo(atLeast));",
@@ -527,7 +531,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "nobody-woken",
-    "whoever waits is not woken by the release",
+    "a release does not wake waiters",
     edit("src/coordinator/lease-cache.ts", "changes.on(key, wake);", "void wake;"),
     edit("src/coordinator/wait-queue.ts", "changes.on(resource, wake);", "void wake;"),
     edit(
@@ -547,7 +551,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "holder-overlooked",
-    "a Lease with a holder is taken for one without",
+    "a held Lease is treated as free",
     edit(
       observation,
       "if (lease.holder !== undefined) {",
@@ -556,7 +560,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "wall-clock",
-    "a Lease has run out by the time that its holder wrote and by the clock on this machine's wall",
+    "expiry compares renewTime with the local wall clock",
     edit(
       acquire,
       'if (deps.clock.mono() < until) return { step: "wait", until };',
@@ -567,7 +571,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "token-is-enough",
-    "a renewal does not ask whose the Lease is, as its token is the Lease's",
+    "a renewal checks the token but not the holder",
     edit(
       lease,
       'lease.holder === me && credit.token === token) return { kind: "renew" };',
@@ -576,7 +580,7 @@ export const mutants: readonly Mutant[] = [
   ),
   slip(
     "not-yet-durable",
-    "a block is handed out while it is still being written",
+    "a token range is used before its reservation is durable",
     edit(
       status,
       'const written = await write(resource, step.sequence, step.status, signal);\n      if (written.outcome === "ok") return { outcome: "reserved"',
@@ -619,7 +623,7 @@ export const mutants: readonly Mutant[] = [
   ),
   effect(
     "resend_unknown",
-    "an unknown effect is sent again only while the other side remembers its key",
+    "an unknown effect is resent only while the provider retains its idempotency key",
     edit(effects, "return ask.remembered ? begin", "return ask.sender ? begin"),
   ),
   effect(
@@ -629,22 +633,22 @@ export const mutants: readonly Mutant[] = [
   ),
   effect(
     "dead_sender",
-    "a sender that is gone leaves an unknown effect, not one that nobody sent",
+    "a crashed sender's effect is treated as unknown, not as unsent",
     edit(ledger, 'effect.sends.length - 1, "unknown")', 'effect.sends.length - 1, "undone")'),
   ),
   effect(
     "late_claim",
-    "what has not left within a lease stays",
+    "a request is not sent once its claim is older than the lease duration",
     edit(ledger, "if (elapsed(decided, clock.mono()) >= run.leaseMs)", "if (decided < 0)"),
   ),
   effect(
     "claim_first",
-    "of two that claim an effect at once only one sends it",
+    "only one of two concurrent claimants sends an effect",
     edit(ledger, "last?.sender === sender)", "last?.token === run.token)"),
   ),
   task(
     "late_end",
-    "the end that an attempt tells when another has taken over changes its own record alone",
+    "a superseded attempt's outcome changes only its own record",
     edit(
       tasks,
       "if (own.end !== undefined && !isRevived)",
@@ -658,7 +662,7 @@ export const mutants: readonly Mutant[] = [
   ),
   task(
     "fresh_write",
-    "a change is written on condition that nothing else was written since it was decided",
+    "a status update is conditional on the version it was computed from",
     edit(
       "src/task-store/tasks.ts",
       "const written = await client.updateStatus(fencedTaskKind, { ...object, status }, signal);",
@@ -669,12 +673,12 @@ export const mutants: readonly Mutant[] = [
   ),
   task(
     "ended_stays",
-    "no attempt begins a task that has ended",
+    "no attempt starts on a finished task",
     edit(tasks, "if (hasEnded(task) && (!newRun ||", "if (hasEnded(task) && (newRun &&"),
   ),
   task(
     "last_try",
-    "after as many failures as are allowed there is no further attempt",
+    "no attempt starts after maxAttempts failures",
     edit("src/core/task-retry.ts", "failures >= maxAttempts", "failures > maxAttempts"),
   ),
   task(
@@ -729,7 +733,7 @@ export const mutants: readonly Mutant[] = [
   ),
   task(
     "stale_exit",
-    "exit code 0 is no success where the resource was lost before",
+    "exit code 0 does not count as success after the lease was lost",
     edit(
       "src/controller/task/end.ts",
       'if (right === "lost")',

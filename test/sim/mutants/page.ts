@@ -20,9 +20,9 @@ const survivors = (kills: ReadonlyMap<string, Killed>): string => {
   const left = mutants.filter(({ name }) => !kills.has(name));
   if (left.length === 0) return "";
   return `
-## Not found yet
+## Surviving mutants
 
-Breaks nothing in the seeds that were tried. The model shows what each of these rules is for, and tests of their own hold the code to them; the simulation does not, so far.
+No seed tried so far kills these mutants. Their rules are covered by the model and by dedicated tests instead.
 
 ${left.map(({ name, says }) => `- \`${name}\`: ${says}`).join("\n")}
 `;
@@ -39,29 +39,29 @@ export const rowsOf = (text: string): Map<string, Killed> =>
     ),
   );
 
-export const page = (kills: ReadonlyMap<string, Killed>): string => `# What the simulation would find
+export const page = (kills: ReadonlyMap<string, Killed>): string => `# Mutation testing
 
 <!-- Written by \`npm run mutants\`. -->
 
-A check that cannot fail shows nothing. Each line is the shipped code with one thing wrong, put in while a module is loaded (\`test/sim/mutants\`), and a seed of the simulation that breaks an invariant because of it. Seeds are the same for everybody: \`npm test -- --level sim --filter mutants\` runs each of these again, and fails where the seed breaks nothing or another invariant. One by hand:
+Mutants verify that the simulation can detect bugs. Each row describes one defect, patched into the code at module load (\`test/sim/mutants\`), and a seed that exposes it. Seeds are deterministic: \`npm test -- --level sim --filter mutants\` replays each one and fails unless it produces the recorded violation. To search seeds for one mutant:
 
     FENCELINE_MUTANT=spent-twice node --import ./test/sim/mutants/patch.ts test/sim/mutants/kill.ts 1 100
 
-Invariants are those of [the protocol](../concepts/protocol.md); \`expiry\` is a Lease taken before its time, \`order\` a history that no single owner's register allows.
+[The protocol](../concepts/protocol.md) defines the invariants. In addition, \`expiry\` means that a Lease was taken over before it expired, and \`order\` means that the history is not linearizable.
 
 ## Rules
 
-A rule of the protocol that is marked [R] left out alone, under the name that it has in [the model](model/README.md), and two about opening a boundary that the model has in one step (\`advance_opens\`, \`reopen_closing\`). The two rules of the PostgreSQL guard are shown by running PostgreSQL: they are controls of its histories.
+Each mutant removes one protocol rule marked [R], named as in [the model](model/README.md). \`advance_opens\` and \`reopen_closing\` cover reopening a boundary, which the model treats as one step. The PostgreSQL guard's two rules are tested on a real server, as controls for its history checks.
 
-| rule | what it says | seed | breaks | in words |
+| rule | requirement | seed | breaks | violation |
 | --- | --- | --- | --- | --- |
 ${table("rule", kills)}
 
-## Slips
+## Coding mistakes
 
-Mistakes in ordinary code, of the kind that passes a review.
+Plausible bugs that could pass code review.
 
-| slip | what is wrong | seed | breaks | in words |
+| mutant | fault | seed | breaks | violation |
 | --- | --- | --- | --- | --- |
 ${table("slip", kills)}
 
@@ -73,19 +73,43 @@ Faults that violate [L1 or L2](../concepts/protocol.md#liveness), found by \`tes
 | --- | --- | --- | --- | --- |
 ${table("liveness", kills)}
 
-## Effects outside
+## External side effects
 
-Rules of [the ledger](../guides/side-effects.md), left out in a simulation of their own: \`twice\` is an effect that happened twice, \`lost\` one that happened and is called undone, \`invented\` the reverse, \`stuck\` one that never ends, \`stale\` a request that left long after the resource had gone to another owner.
+These mutants remove rules of [the ledger](../guides/side-effects.md) and run in a separate simulation, which checks for:
 
-| rule | what it says | seed | breaks | in words |
+- \`twice\`: an effect was applied more than once.
+- \`lost\`: an applied effect was recorded as rejected.
+- \`invented\`: an effect was recorded as successful but never applied.
+- \`stuck\`: an effect never reached an outcome.
+- \`stale\`: a request was sent long after an ownership transfer.
+
+| rule | requirement | seed | breaks | violation |
 | --- | --- | --- | --- | --- |
 ${table("effect", kills)}
 
 ## Tasks
 
-Rules of [tasks](../guides/tasks.md), left out in a simulation of their own, which judges every write of a task by what its attempts really did: \`invented\` is an end on record that did not happen so, \`late\` the word of an old attempt that changed more than its own record, \`adopted\` an outcome of an attempt that does not count, \`again\` a task that had ended and went on by itself, \`tries\` a failure too many, \`two\` attempts that count at a time, \`skipped\` a step that nobody did, \`stuck\` a task that never ends. After faults stop, \`rerun\` is successful work that ran again, \`backoff\` a retry that started too early, \`endless\` a task that did not reach its limit, \`unpruned\` too many Jobs, \`blocked\` a task that an effect stopped needlessly, and \`unsafe\` one that it should have stopped.
+These mutants remove rules of [tasks](../guides/tasks.md). A separate simulation compares every status write with what the attempts actually did, and checks for:
 
-| rule | what it says | seed | breaks | in words |
+- \`invented\`: the recorded outcome differs from the actual one.
+- \`late\`: a superseded attempt changed more than its own record.
+- \`adopted\`: the task took its outcome from a superseded attempt.
+- \`again\`: a finished task changed state without an operator decision.
+- \`tries\`: failures were miscounted or exceeded the limit.
+- \`two\`: two attempts were current at once.
+- \`skipped\`: the task succeeded without running every step.
+- \`stuck\`: the task never finished.
+
+After faults stop, it also checks for:
+
+- \`rerun\`: successful work ran again.
+- \`backoff\`: a retry started too early.
+- \`endless\`: the task did not reach its attempt limit.
+- \`unpruned\`: too many Jobs remain.
+- \`blocked\`: an effect stopped a task unnecessarily.
+- \`unsafe\`: an effect should have stopped a task but did not.
+
+| rule | requirement | seed | breaks | violation |
 | --- | --- | --- | --- | --- |
 ${table("task", kills)}
 ${survivors(kills)}`;

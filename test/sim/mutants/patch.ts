@@ -14,7 +14,7 @@ export const mutated = ({ name, edits }: Mutant, file: string, source: string): 
       const parts = text.split(find);
       const [before, after] = parts;
       if (before === undefined || after === undefined || parts.length > 2)
-        throw new Error(`mutant ${name}: ${parts.length - 1} places in ${file} read ${find}`);
+        throw new Error(`mutant ${name}: expected 1 match in ${file}, found ${parts.length - 1}: ${find}`);
       return before + put + after;
     }, source);
 
