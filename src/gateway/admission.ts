@@ -1,4 +1,4 @@
-/** Who asks, for which resource, and may its upstream be asked: decided before anything of a request is used. */
+/** Authorizes the caller and checks the resource and its upstream before any other part of a request is used. */
 import type { FastifyRequest } from "fastify";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { Verb } from "../api/names.ts";
@@ -9,28 +9,28 @@ import { invalid, readBaseUrl, readTarget, resourceIn, type Target } from "./req
 import type { UpstreamRequest } from "./upstream.ts";
 
 export interface AdmissionDeps {
-  /** Who is behind this header, where they may do so with the resource; else the answer to give. */
+  /** Returns the authenticated user if it may perform `verb` on the resource, otherwise the error response. */
   authorize(
     authorization: string,
     address: string,
     resource: Target["resource"],
     verb: Verb | "get",
   ): Promise<Problem | { user: string }>;
-  /** `spec.boundary.gateway` of a resource; undefined where there is no such resource, or none with a gateway. */
+  /** The resource's `spec.boundary.gateway`; undefined if the resource does not exist or has no gateway boundary. */
   specOf(resource: Target["resource"]): GatewaySpec | undefined;
   /** Upstreams that the installation allows. */
   allowed: readonly string[];
-  /** Profiles of the installation's own. */
+  /** Custom profiles configured for this installation. */
   profiles: CustomProfiles;
 }
 
-/** The service behind a resource. */
+/** The upstream configuration of a resource. */
 export interface Behind {
   /** `namespace/name`. */
   resource: string;
   spec: GatewaySpec;
   profile: Profile;
-  /** All that is asked of it is below this path, which has no slash at its end. */
+  /** All requests stay under this path, which has no trailing slash. */
   upstream: Pick<UpstreamRequest, "origin" | "path">;
 }
 
@@ -40,7 +40,7 @@ export interface Admitted extends Behind {
   caller: string;
   /** The caller's URL for the upstream, without a trailing slash. */
   baseUrl: string;
-  /** Where the request goes. */
+  /** The destination of the upstream request. */
   to: Pick<UpstreamRequest, "origin" | "path" | "method">;
 }
 
@@ -53,16 +53,16 @@ const isAllowed = (upstream: URL, allowed: readonly string[]): boolean =>
   });
 
 export interface Admission {
-  /** Throws the answer to give where there is no service that may be asked. */
+  /** @throws ProblemError if the resource or its profile is unknown, or its upstream is not allowed. */
   behind(resource: Target["resource"]): Behind;
-  /** Throws the answer to give where the request is not admitted. */
+  /** @throws ProblemError if the request is not admitted. */
   admit(request: FastifyRequest): Promise<Admitted>;
   /** Also works for a request that was not admitted. */
   errorFormat(request: FastifyRequest): Profile["errorFormat"];
 }
 
 export const makeAdmission = (deps: AdmissionDeps): Admission => {
-  /** What follows from a spec: many requests ask for it, and a changed one is another object. */
+  /** Cached by object identity, because a changed spec is a new object. */
   const known = new WeakMap<GatewaySpec, Behind>();
 
   const read = (resource: string, spec: GatewaySpec): Behind => {

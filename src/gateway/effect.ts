@@ -47,12 +47,12 @@ export interface Effects {
   settled(): Promise<void>;
 }
 
-/** A sender that wrote nothing for this long is gone. */
+/** A sender that has not renewed its claim for this long is presumed dead. */
 const leaseMs = 15_000;
-/** Part of the time for which keys are honoured: clocks differ, and requests take their time. */
+/** Fraction of the provider's key retention that is used, to allow for clock drift and request latency. */
 const margin = 0.9;
 const hourMs = 3_600_000;
-/** As metrics name it. */
+/** The metric label value. */
 const boundary = "Gateway";
 
 const hasFailedAgain = (route: RouteSettings, { sends, answer }: Effect<Answer>): boolean => {
@@ -124,9 +124,9 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
   const sightings = new Map<string, SendSighting>();
   const running = new Set<Promise<unknown>>();
 
-  /** Why the ledger did not let it through. */
+  /** Converts a ledger error into the caller's error response. */
   const refusalOf = (error: unknown, gone: AbortSignal): unknown => {
-    // Nobody hears this.
+    // The caller has disconnected, so this response is never delivered.
     if (gone.aborted) return new ProblemError(problem("effect_in_flight", "the caller went away"));
     if (error instanceof OutcomeUnknown) {
       log.warn(

@@ -3,7 +3,7 @@
 /** Returns the value at a dotted path, or undefined. */
 export type Fields = (path: string) => unknown;
 
-/** A field of JSON by its path, as `data.id`. */
+/** Returns the JSON field at a dotted path, such as `data.id`. */
 export const fieldAt = (value: unknown, path: string): unknown =>
   path
     .split(".")

@@ -1,4 +1,4 @@
-/** The gateway's face: `…/resources/{name}/proxy/{path}`. */
+/** The gateway's proxy routes: `…/resources/{name}/proxy/{path}`. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { paths } from "../api/http.ts";
 import { problem } from "../api/problem.ts";
@@ -14,7 +14,7 @@ import { passThrough } from "./pass.ts";
 export type GatewayDeps = AdmissionDeps & EffectDeps;
 
 export interface Gateway {
-  /** Resolves when nothing is on its way any more, and its answers are recorded. */
+  /** Resolves when no effect is in flight and all responses are recorded. */
   settled(): Promise<void>;
 }
 
@@ -55,7 +55,7 @@ export const addGateway = (app: HttpsApp, deps: GatewayDeps): Gateway => {
     scope.setErrorHandler((error, request, reply) =>
       sendSdkError(reply, toProblem(error, request, deps.log), admission.errorFormat(request)),
     );
-    // Bodies are handed on as they are.
+    // Bodies are forwarded unparsed.
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser("*", (_request, payload, done) => done(null, payload));
     const path = `${paths.resource(":namespace", ":name")}/proxy`;

@@ -1,6 +1,6 @@
 /**
- * The ledger over HTTP, as `fenceline effects` shows it: `…/resources/{name}/effects`, `…/effects/{effect}/{id}`, and
- * `POST …/reconcile` and `…/probe` below one of them.
+ * The ledger's HTTP API, used by `fenceline effects`: `…/resources/{name}/effects`, `…/effects/{effect}/{id}`, and
+ * `POST …/reconcile` and `…/probe` on a single effect.
  */
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
@@ -22,7 +22,7 @@ const reconcileRequest = z.strictObject({
   outcome: z.enum(outcomes),
   reason: peopleText.regex(/\S/, { error: "give a reason that is not blank" }),
 });
-/** For the service, which knows its callers by them. */
+/** `headers` carries the credentials for the provider. */
 const probeRequest = z.strictObject({
   headers: z
     .record(z.string().regex(/^[A-Za-z0-9-]{1,64}$/), z.string().regex(/^[\t -~]{0,8192}$/))
@@ -31,7 +31,7 @@ const probeRequest = z.strictObject({
 
 interface LedgerRouteDeps extends Pick<AdmissionDeps, "authorize"> {
   ledger: Ledger;
-  /** Asks the service what became of an effect. Left out: there is none to be asked. */
+  /** Queries the provider for an effect's outcome. If omitted, the probe route is not registered. */
   look?: (
     name: EffectName,
     resource: Target["resource"],
@@ -40,7 +40,7 @@ interface LedgerRouteDeps extends Pick<AdmissionDeps, "authorize"> {
   ) => Promise<Finding>;
 }
 
-/** Keeping what was found out takes a right that a login may lack. */
+/** Recording a decision requires a privilege that the gateway's database role may lack. */
 const mayDecide = async <T>(decision: Promise<T>): Promise<T> =>
   decision.catch((error: unknown) => {
     if (!isMissingRight(error)) throw error;

@@ -1,11 +1,11 @@
 /**
- * What became of an effect that is unknown, asked of the service itself: by the GET that its profile describes.
+ * Resolves an unknown outcome by sending the provider the GET request that its profile defines.
  *
- * | the service answers | the effect is |
+ * | Response | Effect state |
  * | --- | --- |
- * | 2xx, and `field`, where one is named, has a value that means so | succeeded, or rejected |
- * | 404, or an empty list on the way to `field` | rejected, where `absent` says so and no request can be on its way any more |
- * | anything else, or nothing | still unknown |
+ * | 2xx, and `field` (if configured) has a matching value | succeeded or rejected |
+ * | 404, or an empty list on the path to `field` | rejected, if `absent` allows it and no request can still be in flight |
+ * | any other response, or none | still unknown |
  */
 import type { UpstreamProfile } from "../api/gateway-profile.ts";
 import type { EffectState } from "../core/effect.ts";
@@ -19,38 +19,38 @@ import type { UpstreamHeaders, UpstreamRequest, Upstreams } from "./upstream.ts"
 
 type Probe = NonNullable<UpstreamProfile["probe"]>;
 
-/** Whom to ask, and as whom. */
+/** The destination and credentials of a probe. */
 export interface Probing {
   probe: Probe;
-  /** The service, and the path below which it is asked. */
+  /** The provider's origin and base path. */
   upstream: Pick<UpstreamRequest, "origin" | "path">;
   headers: UpstreamHeaders;
 }
 
 export interface Finding {
   state: EffectState;
-  /** What the service said, in one line. */
+  /** One-line summary of the provider's response. */
   said: string;
 }
 
 export interface Probes {
-  /** Looks once, and keeps what it finds as a decision of `by`. */
+  /** Probes once and records a conclusive result as a decision made by `by`. */
   look(name: EffectName, probing: Probing, by: string): Promise<Finding>;
-  /** Looks again and again, less and less often, until it is known. Returns at once. */
+  /** Probes in the background with exponential backoff until the outcome is known or the attempts are exhausted. */
   follow(name: EffectName, probing: Probing): void;
 }
 
 const answerMs = 10_000;
 const answerMost = 65_536;
-/** A request that left so long ago has arrived, or never will. */
+/** A request sent this long ago is assumed to have arrived or been lost. */
 const arrivedMs = 60_000;
-/** The first pause; each is twice as long as the one before: 17 minutes in all. */
+/** Initial delay. It doubles after each probe, for 17 minutes in total. */
 const pauseMs = 1_000;
 const looksMost = 10;
-/** Effects that are followed at a time; whoever asks for another one again begins it later. */
+/** Maximum number of effects probed in the background. For any others, a later retry by the caller starts probing. */
 const followedMost = 1_000;
 
-/** `absent`: the service knows nothing of it. Undefined: it cannot be told. */
+/** Returns `absent` if the provider has no record of the effect, and undefined if the response is inconclusive. */
 export const readProbe = (
   { field, succeeded, rejected }: Probe,
   { status, body }: Pick<KeptAnswer, "status" | "body">,
@@ -70,7 +70,7 @@ export const readProbe = (
   return succeeded.length === 0 || succeeded.includes(word) ? "succeeded" : undefined;
 };
 
-/** Undefined where it takes an id that the service never told. */
+/** Undefined if the path needs an ID that the provider never returned. */
 const pathOf = ({ path }: Probe, { effect: { sends, answer } }: LedgerEntry): string | undefined => {
   const known = { key: sends.at(-1)?.key, id: readKept(answer)?.id };
   const parts = path.split(/\{(key|id)\}/).map((part, at) => {
@@ -81,7 +81,7 @@ const pathOf = ({ path }: Probe, { effect: { sends, answer } }: LedgerEntry): st
   return parts.includes(undefined) ? undefined : parts.join("");
 };
 
-/** What is too long says nothing of an effect. */
+/** Discards the body of an oversized probe response. */
 const leave = ({ body }: PassedAnswer): void => void body.destroy();
 
 export const makeProbes = (
@@ -97,7 +97,7 @@ export const makeProbes = (
       origin: upstream.origin,
       path: upstream.path + path,
       method: "GET",
-      // Those of a request that changed something tell of its body, too; who is asked is decided here alone.
+      // Drop headers that describe the original write, and `Host`, which only the gateway may choose.
       headers: Object.fromEntries(
         Object.entries(headers).filter(([name]) => !/^(host$|range$|content-|accept-|if-)/i.test(name)),
       ),

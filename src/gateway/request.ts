@@ -1,4 +1,4 @@
-/** What a caller asks for: which resource, what of its upstream, and for which effect. */
+/** Parses a proxy request into its resource, upstream path and effect settings. */
 import { hash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { problem } from "../api/problem.ts";
@@ -9,9 +9,9 @@ import type { UpstreamHeaders } from "./upstream.ts";
 
 export interface Target {
   resource: { namespace: string; name: string };
-  /** Below that of the upstream: empty, or with a slash in front. */
+  /** Relative to the upstream's path. Empty, or starts with a slash. */
   path: string;
-  /** Empty, or with a question mark in front. */
+  /** Empty, or starts with a question mark. */
   query: string;
 }
 
@@ -20,10 +20,10 @@ export const invalid = (detail: string, field: string): ProblemError =>
 
 const route = /^\/v1\/namespaces\/([^/?]+)\/resources\/([^/?]+)\/proxy(\/[^?]*)?(\?.*)?$/;
 
-/** Letters, digits and a few signs, as most paths are: there is nothing else to look for. */
+/** Fast path: a path of only these characters needs no further validation. */
 const usual = /^(?:\/[\w~-][\w.~-]*)*\/?$/;
 
-/** A part of a path that no server takes for anything but a name. */
+/** Whether every server treats this path segment as a literal name. */
 const isPlain = (part: string): boolean => {
   try {
     const text = part.includes("%") ? decodeURIComponent(part) : part;
@@ -44,7 +44,7 @@ export const resourceIn = (url: string): Target["resource"] => {
   return { namespace, name };
 };
 
-/** Reads the address as it came, for whoever decoded it first could be shown another one. */
+/** Parses the raw URL, because a decoded URL could differ from the one the upstream sees. */
 export const readTarget = (url: string): Target => {
   const found = route.exec(url);
   const namespace = found?.[1] ?? "";
@@ -61,7 +61,7 @@ export const readTarget = (url: string): Target => {
   return { resource: { namespace, name }, path, query };
 };
 
-/** A header that may be there once. */
+/** Reads a header that must not be repeated. */
 export const single = ({ headersDistinct }: IncomingMessage, name: string): string | undefined => {
   const values = headersDistinct[name] ?? [];
   if (values.length > 1) throw invalid(`${name} was sent ${values.length} times: send it once`, name);
@@ -81,7 +81,7 @@ export const readBaseUrl = ({ headers }: IncomingMessage, { resource }: Target):
 export interface EffectRequest {
   token: Token;
   name: string;
-  /** Fields of the body that make it this effect; undefined: all of it. */
+  /** Body fields that identify the request. Undefined means the whole body. */
   fields: string[] | undefined;
   again: boolean;
   waitMs: number;
@@ -90,7 +90,7 @@ export interface EffectRequest {
 /** Longest `Prefer: wait`, in seconds. */
 const waitMost = 60;
 
-/** The same for each way to write an address: escapes of what needs none, a slash at its end. */
+/** Canonicalizes a path by decoding unnecessary escapes and removing a trailing slash. */
 export const normalizePath = (path: string): string =>
   path
     .replaceAll(/%[\da-f]{2}/gi, (escape) => {
@@ -141,7 +141,7 @@ export const readEffect = (request: IncomingMessage, path: string): EffectReques
   };
 };
 
-/** The body as a whole. Of a larger one the rest is read and forgotten, so that its sender hears why. */
+/** Buffers the body. An oversized body is drained and discarded so that the caller receives the error. */
 export const readBody = async (request: IncomingMessage, mostKiB: number): Promise<Buffer> => {
   const most = mostKiB * 1024;
   const tooLarge = () =>
@@ -162,7 +162,7 @@ export const readBody = async (request: IncomingMessage, mostKiB: number): Promi
   return Buffer.concat(parts);
 };
 
-/** Headers of one connection alone (RFC 9110, section 7.6.1), and those that are made anew for the next. */
+/** Hop-by-hop headers (RFC 9110, section 7.6.1) and headers regenerated for the next connection. */
 const ofConnection = new Set([
   "connection",
   "keep-alive",
@@ -177,7 +177,7 @@ const ofConnection = new Set([
 
 const none: ReadonlySet<string> = new Set();
 
-/** What the sender names as its connection's own. Mostly the header says only that the connection is kept. */
+/** Hop-by-hop headers listed in `Connection`. The usual value, `keep-alive`, adds none. */
 const namedBy = (connection: string | string[] | undefined): ReadonlySet<string> =>
   connection === undefined || connection === "keep-alive"
     ? none
@@ -187,7 +187,7 @@ const namedBy = (connection: string | string[] | undefined): ReadonlySet<string>
           .split(/[\s,]+/),
       );
 
-/** Headers that are handed on: all but those of the connection, and those that `isKept` keeps here. */
+/** Returns the headers to forward, omitting hop-by-hop headers and those that the predicate matches. */
 export const endToEnd = (
   headers: Readonly<Record<string, string | string[] | undefined>>,
   isKept?: (name: string) => boolean,
@@ -204,10 +204,10 @@ export const endToEnd = (
 
 const ofGateway = new Set(["host", "expect", "content-length", "idempotency-key", "prefer"]);
 
-/** Meant for the gateway, or made anew. */
+/** Whether the gateway consumes or regenerates this header. */
 const isOfGateway = (name: string): boolean => ofGateway.has(name) || name.startsWith("fenceline-");
 
-/** Those of a request: without what was meant for the gateway. */
+/** Returns the request headers to forward, without those addressed to the gateway. */
 export const requestHeaders = ({ headers }: IncomingMessage): UpstreamHeaders => {
   const handed = endToEnd(headers, isOfGateway);
   const { prefer } = headers;

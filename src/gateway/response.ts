@@ -1,4 +1,4 @@
-/** Answers of an upstream: read to their end, kept as far as they may be, and given again. */
+/** Reads upstream responses, stores them within the configured limits, and replays them. */
 import { createHash } from "node:crypto";
 import { PassThrough } from "node:stream";
 import type { FastifyReply } from "fastify";
@@ -9,11 +9,11 @@ import type { UpstreamHeaders, UpstreamAnswer } from "./upstream.ts";
 import { errorOf } from "../core/message.ts";
 import type { Clock } from "../runtime/clock.ts";
 
-/** What the ledger keeps of an answer. */
+/** The part of a response that the ledger stores. */
 const keptAnswer = z.object({
   status: z.int(),
   headers: z.record(z.string(), z.string()),
-  /** By which the upstream knows what was done. */
+  /** The provider's ID for the operation. */
   id: z.string().optional(),
   length: z.int(),
   /** SHA-256 of the body, in base64. */
@@ -23,10 +23,10 @@ const keptAnswer = z.object({
 });
 export type KeptAnswer = z.infer<typeof keptAnswer>;
 
-/** Undefined where the ledger keeps something else under this name, or nothing. */
+/** Undefined if the stored value is missing or is not an HTTP response. */
 export const readKept = (answer: unknown): KeptAnswer | undefined => keptAnswer.safeParse(answer).data;
 
-/** Those that a caller needs to understand an answer, or to ask the upstream's people about it. Never a cookie. */
+/** Headers needed to interpret a response or to contact the provider's support. Cookies are never stored. */
 const keptHeaders = [
   "content-type",
   "content-encoding",
@@ -53,7 +53,7 @@ export const maxInspectedBytes = 16 * 1024 * 1024;
 /** Recognizes a token response (RFC 6749, section 5.1) as JSON or as a form, on routes that no profile lists. */
 const credential = /"(?:access|refresh|id|auth|client)_?token"\s*:\s*"|(?:^|&)(?:access|refresh|id)_token=/i;
 
-/** Text where it is one: people read it in `fenceline effects show`. PostgreSQL's JSON has no NUL. */
+/** Prefers text, which is readable in `fenceline effects show`. PostgreSQL JSON cannot contain NUL. */
 const keptBody = (body: Buffer): KeptAnswer["body"] => {
   const text = body.toString("utf8");
   if (credential.test(text)) return undefined;
@@ -72,7 +72,7 @@ interface Open {
   outer: Open | undefined;
 }
 
-/** The beginning of a JSON text as a whole one: up to its last comma, after which all is closed that is open there. */
+/** Completes truncated JSON by cutting at the last comma and closing all open objects and arrays. */
 const wholeJson = (beginning: string): string => {
   let open: Open | undefined;
   let last: { index: number; open: Open | undefined } = { index: 0, open };
@@ -85,28 +85,28 @@ const wholeJson = (beginning: string): string => {
   return whole;
 };
 
-/** An answer that was read to its end. */
+/** A fully read response. */
 export interface Received {
   status: number;
   headers: UpstreamHeaders;
   kept: KeptAnswer;
-  /** Of the buffered part of the body. */
+  /** Fields in the buffered part of the body. */
   fields: Fields;
-  /** All of it, or only its last piece where the rest went on already. */
+  /** The part of the body that has not been forwarded yet. */
   rest: Buffer;
 }
 
-/** An answer that is longer than what is kept, on its way to the caller. */
+/** A response that is being streamed to the caller. */
 export interface PassedAnswer {
   status: number;
   headers: UpstreamHeaders;
   body: PassThrough;
 }
 
-/** A caller that takes nothing for this long gets no more: the next owner may wait for the end of this. */
+/** A caller that stops reading for this long is disconnected, because the next holder may be waiting for the effect. */
 const stalledMs = 10_000;
 
-/** Resolves when more can be written, or nobody reads any more. */
+/** Resolves when the stream drains or closes. */
 const roomIn = (stream: PassThrough, clock: Clock): Promise<void> =>
   new Promise((resolve) => {
     const cancel = clock.timer(stalledMs, () => stream.destroy(new Error("the caller takes nothing")));
@@ -180,18 +180,18 @@ export const receive = async (
   return { status, headers, rest, fields, kept };
 };
 
-/** An answer whose body is at hand. */
+/** A response with a fully buffered body. */
 export interface WholeAnswer {
   status: number;
   headers: UpstreamHeaders;
   body: Buffer;
 }
 
-/** Answers past the framework, which would add what the upstream did not say, as a content type. */
+/** Bypasses Fastify, which would add headers that the upstream did not send, such as a content type. */
 export const give = (reply: FastifyReply, { status, headers, body }: WholeAnswer): FastifyReply => {
   reply.hijack();
   const length = body.length > 0 && { "content-length": body.length };
-  // Node writes a text together with the head, and bytes apart from it: a tenth of a GET's time.
+  // Node writes a string together with the headers but a Buffer separately, which adds about 10% to a GET.
   reply.raw.writeHead(status, { ...headers, ...length }).end(body.toString("latin1"), "latin1");
   return reply;
 };

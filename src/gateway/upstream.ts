@@ -1,6 +1,6 @@
 /**
- * The way to the services behind the gateway. Each name is resolved here, looked at, and then connected to by the very
- * address that was looked at.
+ * HTTP client for upstreams. To prevent DNS rebinding, it resolves each host name, validates the addresses, and
+ * connects to exactly those addresses.
  */
 import { lookup } from "node:dns/promises";
 import { BlockList, isIP } from "node:net";
@@ -15,26 +15,26 @@ export type UpstreamHeaders = Record<string, string | string[]>;
 export interface UpstreamRequest {
   /** `https://host:port`. */
   origin: string;
-  /** With query, already encoded. */
+  /** Includes the query, and is already encoded. */
   path: string;
   method: string;
   headers: UpstreamHeaders;
   body?: Buffer;
-  /** A kept connection may be dead, and nobody could tell whether the request arrived. */
+  /** Use a new connection. A pooled one may be dead, which would leave the outcome unknown. */
   fresh: boolean;
-  /** Breaks it off. */
+  /** Aborts the request. */
   signal?: AbortSignal;
 }
 
-/** The beginning of an answer; redirects are answers like all others. */
+/** A response whose headers have arrived. Redirects are returned, not followed. */
 export interface UpstreamAnswer {
   status: number;
   headers: Readonly<Record<string, string | string[] | undefined>>;
-  /** All of it where it came at once; else a stream, which fails where the answer breaks off. */
+  /** A Buffer if the whole body arrived with the headers; otherwise a stream, which fails on truncation. */
   body: Buffer | Readable;
 }
 
-/** There was no answer. */
+/** The upstream returned no response. */
 export class NoUpstream extends Error {
   override readonly name = "NoUpstream";
   /** Some of the request may have arrived. */
@@ -52,18 +52,18 @@ export interface Upstreams {
 }
 
 export interface UpstreamOptions {
-  /** Patience until an answer begins, and between two pieces of it, in milliseconds. */
+  /** Timeout for the response headers and between body chunks. */
   answerMs: number;
-  /** Certificates to trust, PEM. Left out: those that this machine trusts. */
+  /** Trusted CA certificates in PEM format. If omitted, the default trust store is used. */
   ca?: string | string[];
-  /** Addresses of a name. */
+  /** Resolves a host name to IP addresses. */
   resolve?: (name: string) => Promise<string[]>;
   connector?: buildConnector.connector;
 }
 
 const connectMs = 10_000;
 
-/** Where machines keep what only they may know, as the credentials of a cloud. */
+/** Link-local ranges host cloud metadata services, which expose credentials. */
 const linkLocal = new BlockList();
 linkLocal.addSubnet("169.254.0.0", 16);
 linkLocal.addSubnet("fe80::", 10, "ipv6");
@@ -73,7 +73,7 @@ const isLinkLocal = (address: string): boolean =>
 const resolveName = async (name: string): Promise<string[]> =>
   (await lookup(name, { all: true })).map(({ address }) => address);
 
-/** Connects to the addresses of a name one after the other, and to none if one of them is link-local. */
+/** Tries each address of a host in order. Connects to none if any of them is link-local. */
 const guarded = (
   connector: buildConnector.connector,
   resolve: (name: string) => Promise<string[]>,
@@ -105,12 +105,12 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
     connect: guarded(connector, resolve),
     headersTimeout: answerMs,
     bodyTimeout: answerMs,
-    // An answer that could not be read would be an effect that nobody knows of.
+    // Generous, because an unreadable response leaves the effect's outcome unknown.
     maxHeaderSize: 262_144,
     pipelining: 1,
     allowH2: false,
   };
-  // One for each way of using a connection: what is fresh for the one has not served the other.
+  // Separate pools ensure that a `fresh` request never gets a reused connection.
   const agents = { kept: new Agent(agentOptions), fresh: new Agent(agentOptions) };
 
   const send = ({ fresh, signal, body, ...request }: UpstreamRequest): Promise<UpstreamAnswer> => {
@@ -120,7 +120,7 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
     const first: Buffer[] = [];
     let rest: Readable | undefined;
     const handler: Dispatcher.DispatchHandler = {
-      // Comes before the first byte is written.
+      // Called before the first byte is written.
       onRequestStart(controller) {
         const stop = () => controller.abort(new Error("the caller went away"));
         if (signal?.aborted) return stop();
@@ -129,7 +129,8 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
       },
       onResponseStart(controller, status, headers) {
         if (status < 200) return;
-        // By then all is here that came with the head: mostly the whole answer, which needs no stream.
+        // The microtask runs after all data that arrived with the headers. That is usually the whole body, which then
+        // needs no stream.
         queueMicrotask(() => {
           if (over) return begin({ status, headers, body: Buffer.concat(first) });
           rest = new Readable({

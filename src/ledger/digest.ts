@@ -7,7 +7,7 @@ const sorted = (value: unknown): unknown => {
   return Object.fromEntries(entries.map(([name, inner]) => [name, sorted(inner)]));
 };
 
-/** The same for the same JSON, in whatever order its fields stand. */
+/** Returns a digest of a JSON value that is independent of key order. */
 export const digestOf = (fields: unknown): string => {
   const text = JSON.stringify(fields ?? null);
   return hash("sha256", JSON.stringify(sorted(JSON.parse(text))));

@@ -14,13 +14,13 @@ interface EffectRow extends EffectName {
   keepMs: number;
 }
 
-/** States without a known end. */
+/** Whether the effect has no known outcome yet. */
 const isOpen = ({ effect: { state } }: Pick<EffectRow, "effect">): boolean =>
   state === "intended" || state === "sent" || state === "unknown";
 
 const keyOf = ({ resource, name, id }: EffectName): string => JSON.stringify([resource, name, id]);
 
-/** A ledger of this process alone. `enter` throws where a token is refused. */
+/** An in-memory ledger for a single process. `enter` must throw to reject a token. */
 export const makeMemoryLedger = (
   clock: Pick<Clock, "mono" | "wall">,
   enter: (resource: string, token: Token) => void,

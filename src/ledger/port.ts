@@ -2,42 +2,42 @@ import { type Decision, type Effect, endSend } from "../core/effect.ts";
 import { FencelineError } from "../core/error.ts";
 import type { Token } from "../core/token.ts";
 
-/** For ever the same for one act: no attempt, token, time or content is in it. */
+/** The stable identity of an operation. It includes no attempt, token, time or content. */
 export interface EffectName {
   /** `namespace/name` of the fenced resource. */
   resource: string;
-  /** What is done, as `charge`. */
+  /** The kind of operation, such as `charge`. */
   name: string;
-  /** The caller's own word for which one, as the number of an order. */
+  /** The caller's identifier for this instance, such as an order number. */
   id: string;
 }
 
-/** What programs write in place of a value that they do not have: it would be one act for all who lack it. */
+/** Stringified null values. As an ID, one of these would merge unrelated operations into one effect. */
 export const missingValue =
   /^(?:undefined|null|NULL|NaN|nan|None|nil|<nil>|\(null\)|%!\w\(<nil>\)|\[object \w+\])$/;
 
-/** JSON. */
+/** A JSON value. */
 export type Answer = unknown;
 
 export interface LedgerEntry extends EffectName {
   /** Changes with every write; 0 before the first. */
   version: bigint;
   effect: Effect<Answer>;
-  /** It had an answer that is kept no more. */
+  /** The stored response has expired. */
   answerGone: boolean;
-  /** A sender that wrote nothing for this long, in milliseconds, is gone. */
+  /** A sender that has not renewed its claim for this long is presumed dead. */
   leaseMs: number;
-  /** By the ledger's clock; undefined before the first send. */
+  /** Time since the first send, by the ledger's clock. Undefined before the first send. */
   firstSentMs: number | undefined;
-  /** Since the last write, by the ledger's clock: for people. */
+  /** Time since the last write, by the ledger's clock. Used for display and reconciliation. */
   changedMs: number;
 }
 
 export const listMost = 1000;
 
 /**
- * The effect as people have to take it: what a sender that is gone has sent is unknown, also before somebody has written
- * that down. Judged by the ledger's clock: no other sender may trust in it.
+ * The effect as shown to operators: a send whose claim has expired is unknown, even if that is not recorded yet. This
+ * depends on the ledger's clock, so other senders must not rely on it.
  */
 export const standingOf = ({ effect, changedMs, leaseMs }: LedgerEntry): Effect<Answer> =>
   (effect.state === "sent" && changedMs > leaseMs
@@ -45,39 +45,39 @@ export const standingOf = ({ effect, changedMs, leaseMs }: LedgerEntry): Effect<
     : undefined) ?? effect;
 
 export interface Write extends EffectName {
-  /** The version that was read; 0: there was none. */
+  /** The version that was read, or 0 if there was no entry. */
   expected: bigint;
   effect: Effect<Answer>;
-  /** Compared with the mark where something new is intended or sent. */
+  /** Checked against the high-water mark when the write records a new intent or send. */
   token: Token;
   leaseMs: number;
-  /** How long the answer is kept. */
+  /** Retention period of the response. */
   keepMs: number;
 }
 
-/** Nobody knows what became of a write: the connection or the ledger went away. */
+/** The outcome of a ledger write is unknown because the connection or the database failed. */
 export class OutcomeUnknown extends FencelineError {
   override readonly name: string = "OutcomeUnknown";
   readonly code = "outcome_unknown";
 }
 
-/** Nothing has even left for the ledger: surely nothing was written. */
+/** No request reached the ledger, so nothing was written. */
 export class LedgerUnreachable extends OutcomeUnknown {
   override readonly name = "LedgerUnreachable";
 }
 
 /**
- * Where effects are kept. A write replaces exactly the version that was read, and is durable when it resolves. Rejects
- * with {@link OutcomeUnknown}, and with whatever refused, as a stale token.
+ * Storage for effects. A write is a compare-and-swap on the version, and is durable when it resolves. Methods reject
+ * with {@link OutcomeUnknown} or with the store's own error, such as a stale token.
  */
 export interface Ledger {
   read(name: EffectName): Promise<LedgerEntry | undefined>;
-  /** What there is; where there is nothing it writes this first, as {@link write} does. Most effects are new. */
+  /** Returns the entry, first creating it as {@link write} would if it is missing. Most effects are new. */
   claim(write: Omit<Write, "expected">): Promise<LedgerEntry>;
-  /** The new version; undefined where another write was faster. */
+  /** Returns the new version, or undefined on a version conflict. */
   write(write: Write): Promise<bigint | undefined>;
-  /** Newest first, at most 1,000; of one resource or of all; `open`: those without a known end. */
+  /** Lists up to 1,000 effects, newest first. `open` selects those without a known outcome. */
   list(filter: { resource?: string | undefined; open: boolean }): Promise<LedgerEntry[]>;
-  /** False where it is not unknown (any more), see {@link standingOf}, or was changed meanwhile. */
+  /** Returns false if the effect is not unknown (see {@link standingOf}) or has changed since it was read. */
   decide(entry: LedgerEntry, decision: Omit<Decision, "by" | "at">): Promise<boolean>;
 }

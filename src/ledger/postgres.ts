@@ -1,4 +1,4 @@
-/** The ledger in a guarded database, by the functions of its schema: one statement each, through any pooler. */
+/** The ledger in a guarded database. Each operation is one SQL function call, so it works through any pooler. */
 import { z } from "zod";
 import type { Effect } from "../core/effect.ts";
 import { parseToken, type Token } from "../core/token.ts";
@@ -13,7 +13,7 @@ import {
   type Write,
 } from "./port.ts";
 
-/** A pool or a client of `pg`, or anything that runs a statement like them. */
+/** A `pg` pool or client, or any object with a compatible `query` method. */
 export interface Queryable {
   query(text: string, values: unknown[]): Promise<{ rows: unknown[] }>;
 }
@@ -27,7 +27,7 @@ const token = z.string().transform((text, context): Token => {
 const milliseconds = z.coerce.number();
 const ends = z.enum(["succeeded", "rejected", "undone", "unknown"]);
 
-/** A row of the functions that show effects. */
+/** A row returned by the SQL functions that read effects. */
 export const ledgerEntry = z
   .object({
     resource: z.string(),
@@ -83,10 +83,10 @@ const entries = z.array(ledgerEntry);
 
 const written = z.array(z.object({ version: z.coerce.bigint().nullable() }));
 
-/** What may pass by itself, or was maybe applied. */
+/** SQLSTATEs that are transient or leave the outcome unknown. */
 const passing = /^(08|53|57P0|58|40001|40P01|55P03)/;
 
-/** The server's own no. */
+/** Whether the server definitively rejected the statement. */
 const isRefusal = (error: unknown): boolean => {
   if (error instanceof DatabaseError) return error.kind === "refused" && !passing.test(error.sqlstate ?? "");
   return (
@@ -94,16 +94,16 @@ const isRefusal = (error: unknown): boolean => {
   );
 };
 
-/** There was no connection. Of a pool that somebody else made only the system's own codes tell it. */
+/** Whether connecting failed. For a caller-supplied pool, only the system error code shows this. */
 const isUnreachable = (error: unknown): boolean =>
   error instanceof DatabaseError
     ? error.kind === "unreachable"
     : error instanceof Error && "code" in error && /^(ECONNREFUSED|ENOTFOUND)$/.test(String(error.code));
 
-/** Of a gateway, and one for what is urgent: commits that come together share a write to the disk. */
+/** The gateway's pool size, including one reserved connection. Concurrent commits share a disk flush. */
 export const ledgerConnections = 17;
 
-/** What the column `record` holds of an effect. */
+/** The value of the `record` column. */
 export const recordOf = ({ digest, sortedDigest, scope, sends }: Effect<Answer>) => ({
   digest,
   sortedDigest,
@@ -111,11 +111,11 @@ export const recordOf = ({ digest, sortedDigest, scope, sends }: Effect<Answer>)
   sends: sends.map((send) => ({ ...send, token: String(send.token) })),
 });
 
-/** What the column `answer` holds of it. */
+/** The value of the `answer` column. */
 export const answerOf = ({ answer }: Effect<Answer>): { value: Answer } | null =>
   answer === undefined ? null : { value: answer };
 
-/** What a claim wrote that found nothing. */
+/** The entry that a claim creates for a new effect. */
 export const newEntry = ({ resource, name, id, effect, leaseMs }: Omit<Write, "expected">): LedgerEntry => ({
   resource,
   name,
@@ -128,7 +128,7 @@ export const newEntry = ({ resource, name, id, effect, leaseMs }: Omit<Write, "e
   changedMs: 0,
 });
 
-/** As callers of the port take what the server or the way to it said. */
+/** Maps a server or network error to the errors that {@link Ledger} documents. */
 export const ledgerFailure = (error: unknown): unknown => {
   if (isRefusal(error)) return error;
   const Failure = isUnreachable(error) ? LedgerUnreachable : OutcomeUnknown;

@@ -1,14 +1,14 @@
 import type { Decision } from "../core/effect.ts";
 import { type LedgerEntry, standingOf } from "./port.ts";
 
-/** What people can have found out about an unknown effect. */
+/** The outcomes that an operator can assign to an unknown effect. */
 export const outcomes = [
   "succeeded",
   "rejected",
   "compensated",
 ] as const satisfies readonly Decision["state"][];
 
-/** An effect as JSON, for scripts: tokens are text, as everywhere. */
+/** The JSON representation of an effect. Tokens are strings, as in all other APIs. */
 export const effectRecord = (entry: LedgerEntry) => {
   const { resource, name, id, answerGone, changedMs } = entry;
   const { state, sends, answer, decision, scope } = standingOf(entry);

@@ -1,12 +1,12 @@
-/** What the guard said where the ledger was written through our own connections. */
+/** Translates the guard's rejection of a ledger write made on Fenceline's own connections. */
 import { guardRefusals } from "../api/problem-codes.ts";
 import { DatabaseError } from "../postgres/errors.ts";
 
 export interface LedgerRefusal {
   code: (typeof guardRefusals)[keyof typeof guardRefusals];
-  /** One line for people. */
+  /** One-line message for the user. */
   detail: string;
-  /** The mark that the token was compared with, decimal. */
+  /** The high-water mark that the token was compared with, in decimal. */
   token: string | undefined;
 }
 
@@ -22,7 +22,7 @@ const advice: Record<LedgerRefusal["code"], string> = {
   token_already_used: "this token has carried its one effect: acquire anew",
 };
 
-/** Undefined where it was somebody else's no. */
+/** Undefined if the error did not come from the guard. */
 export const ledgerRefusal = (error: unknown): LedgerRefusal | undefined => {
   if (!(error instanceof DatabaseError) || error.sqlstate === undefined || !isOurs(error.sqlstate))
     return undefined;
@@ -37,6 +37,6 @@ export const ledgerRefusal = (error: unknown): LedgerRefusal | undefined => {
   };
 };
 
-/** The login lacks a right. */
+/** Whether the database role lacks a privilege. */
 export const isMissingRight = (error: unknown): boolean =>
   error instanceof DatabaseError && error.sqlstate === "42501";

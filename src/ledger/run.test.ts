@@ -38,7 +38,7 @@ beforeEach(() => {
 
 const deps = (more: { ledger?: Ledger; clock?: Clock } = {}) => ({ ledger, clock, random, ...more });
 
-/** Lets time pass until the promise has settled. */
+/** Advances the clock until the promise settles. */
 const settled = async <T>(promise: Promise<T>): Promise<T> => {
   const state = { over: false };
   const mark = () => {
@@ -49,7 +49,7 @@ const settled = async <T>(promise: Promise<T>): Promise<T> => {
   return promise;
 };
 
-/** A clock whose owner can be killed: nothing that it waits for comes any more. */
+/** A clock that simulates a crash: after `kill`, its timers and sleeps never fire. */
 const mortal = (): { clock: Clock; kill: () => void } => {
   let dead = false;
   const never = new Promise<never>(() => {});
@@ -65,8 +65,8 @@ const mortal = (): { clock: Clock; kill: () => void } => {
   };
 };
 
-describe("one effect", () => {
-  test("is sent once; whoever asks later gets the same answer", async () => {
+describe("runEffect", () => {
+  test("sends once and returns the stored response to later callers", async () => {
     const sends: string[] = [];
     const send = async (key: string) => {
       sends.push(key);
@@ -80,7 +80,7 @@ describe("one effect", () => {
     expect(sends).toEqual([upstreamKey(charge, 1)]);
   });
 
-  test("is waited for while it takes long, however long that is", async () => {
+  test("waits for a slow sender that keeps renewing its claim", async () => {
     const slow = runEffect(deps(), run, () => clock.sleep(200_000).then(() => done));
     await clock.advance(1);
     const second = runEffect(deps(), { ...run, waitMs: 400_000 }, () => {
@@ -95,7 +95,7 @@ describe("one effect", () => {
     });
   });
 
-  test("is unknown once its sender is gone, and its late answer settles it", async () => {
+  test("marks the effect unknown when its claim expires, and accepts a late response", async () => {
     const sender = mortal();
     const answer = Promise.withResolvers<SendResult>();
     const first = runEffect(deps({ clock: sender.clock }), run, () => answer.promise);
@@ -112,7 +112,7 @@ describe("one effect", () => {
     expect((await ledger.read(charge))?.effect.state).toBe("succeeded");
   });
 
-  test("that is unknown is sent again only while the other side remembers its key", async () => {
+  test("resends an unknown effect only while the provider retains its key", async () => {
     const keys: string[] = [];
     const send = async (key: string): Promise<SendResult> => {
       keys.push(key);
@@ -130,7 +130,7 @@ describe("one effect", () => {
     expect(await runEffect(deps(), honoured, send)).toMatchObject({ outcome: "sent", key: keys[0] });
   });
 
-  test("whose sender is gone is found by callers that never wait", async () => {
+  test("detects an expired claim across calls that do not wait", async () => {
     const sender = mortal();
     void runEffect(deps({ clock: sender.clock }), run, () => new Promise(() => {}));
     await clock.advance(1);
@@ -144,7 +144,7 @@ describe("one effect", () => {
     expect(await ask()).toMatchObject({ outcome: "known", entry: { effect: { state: "unknown" } } });
   });
 
-  test("is not sent again where that teaches nothing", async () => {
+  test("does not resend when a resend cannot resolve the outcome", async () => {
     const honoured = { ...run, honouredForMs: 86_400_000 };
     await runEffect(deps(), honoured, async () => ({ end: "unknown", answer: 500 }));
     const worthResending = ({ answer }: { answer?: unknown }) => answer !== 500;
@@ -154,7 +154,7 @@ describe("one effect", () => {
     expect(await runEffect(deps(), honoured, async () => done)).toMatchObject({ outcome: "sent" });
   });
 
-  test("that was rejected may be corrected when it is sent anew", async () => {
+  test("allows corrected content when a rejected effect is sent again", async () => {
     await runEffect(deps(), run, async () => ({ end: "rejected" }));
     const corrected = { ...run, digest: "other" };
     expect(await runEffect(deps(), corrected, async () => done)).toMatchObject({ outcome: "reused" });
@@ -165,7 +165,7 @@ describe("one effect", () => {
     expect(await runEffect(deps(), run, async () => done)).toMatchObject({ outcome: "reused" });
   });
 
-  test("whose sender stood still between its look and its request is not sent by it any more", async () => {
+  test("abandons a claim that expired while the sender was paused", async () => {
     const held = Promise.withResolvers<void>();
     const slow: Ledger = {
       ...ledger,
@@ -179,13 +179,13 @@ describe("one effect", () => {
     const first = runEffect(deps({ ledger: slow }), run, send("first"));
     await clock.advance(15_000);
     held.resolve();
-    // It looks anew, and sends then: in time.
+    // The sender claims again and sends under the new claim.
     expect(await settled(first)).toMatchObject({ outcome: "sent" });
     expect(sends).toEqual(["first"]);
     expect((await ledger.read(charge))?.effect.sends.map(({ end }) => end)).toEqual(["undone", "succeeded"]);
   });
 
-  test("is sent where the ledger carried out the lost claim at last, and its end is recorded", async () => {
+  test("sends and records the outcome when a lost claim is applied late", async () => {
     let claims = 0;
     let reads = 0;
     const late: Ledger = {
@@ -193,13 +193,13 @@ describe("one effect", () => {
       claim: async (write) => {
         claims += 1;
         if (claims === 1) throw new OutcomeUnknown("cut");
-        // The first one arrives just before the second.
+        // The first claim arrives just before the second.
         if (claims === 2) await ledger.claim(write);
         return ledger.claim(write);
       },
       read: async (name) => {
         reads += 1;
-        // While the answer is recorded, after others have written.
+        // Fails while the response is being recorded, after a concurrent write.
         if (reads === 1) throw new OutcomeUnknown("cut");
         return ledger.read(name);
       },
@@ -214,7 +214,7 @@ describe("one effect", () => {
     expect((await ledger.read(charge))?.effect).toMatchObject({ state: "succeeded", answer: "paid" });
   });
 
-  test("says so where the other side answered and the ledger does not any more", async () => {
+  test("reports unrecorded when the provider responds but the ledger is unavailable", async () => {
     const dead: Ledger = { ...ledger, write: () => Promise.reject(new OutcomeUnknown("cut")) };
     expect(await settled(runEffect(deps({ ledger: dead }), run, async () => done))).toMatchObject({
       outcome: "unrecorded",
@@ -223,8 +223,8 @@ describe("one effect", () => {
   });
 });
 
-/** Answers get lost on both ways, senders die, and everybody tries again. */
-test("under faults no effect happens twice", async () => {
+/** Ledger and provider responses are lost, senders crash, and all callers retry. */
+test("never executes an effect twice under faults", async () => {
   const seen = new Map<string, number>();
   const chance = fc.array(fc.nat(9), { minLength: 60, maxLength: 60 });
   await fc.assert(
@@ -258,7 +258,7 @@ test("under faults no effect happens twice", async () => {
             await clock.sleep(roll() * 2500);
             acts += 1;
             if (luck === 3) return { end: "unknown" };
-            // Killed between the act and its record.
+            // Crash after the operation but before it is recorded.
             if (luck === 4) return new Promise<never>(() => sender.kill());
             return done;
           },

@@ -1,8 +1,8 @@
 /**
- * Carries out one effect: claims its next send in the ledger, sends, and keeps what the other side said.
+ * Executes one effect: claims its next send in the ledger, sends it, and records the provider's response.
  *
- * The claim is durable before anything leaves. While the request is on its way the claim is written again and again;
- * whoever finds it unchanged for its whole lease, by a clock of its own, writes down that nobody knows what became of it.
+ * The claim is durable before the request is sent, and is renewed while the request is in flight. A caller that
+ * observes it unchanged for its full lease duration, on the caller's own clock, records the outcome as unknown.
  */
 import { hash } from "node:crypto";
 import {
@@ -29,7 +29,7 @@ import {
   type Write,
 } from "./port.ts";
 
-/** What a send came to. */
+/** The result of one send. */
 export interface SendResult {
   end: SendEnd;
   answer?: Answer;
@@ -41,13 +41,13 @@ export interface Run extends EffectName, Fingerprint {
   token: Token;
   /** Mixed into new upstream keys, to separate installations that share a provider account. */
   salt?: string | undefined;
-  /** A rejected effect is sent anew, with a new key. */
+  /** Send a rejected effect again under a new key. */
   again: boolean;
-  /** So long the other side remembers a key, in milliseconds, counted from the first send. */
+  /** How long the provider retains an idempotency key, counted from the first send. */
   honouredForMs: number;
-  /** Is there anything to learn from sending an unknown effect again? Left out: always. */
+  /** Whether a resend could resolve an unknown outcome. Defaults to always. */
   worthResending?: (effect: Effect<Answer>) => boolean;
-  /** Patience with another sender. */
+  /** How long to wait for another sender. */
   waitMs: number;
   leaseMs: number;
   keepMs: number;
@@ -59,10 +59,10 @@ export type EffectOutcome =
   /** This call did not change the state of the effect. */
   | { outcome: "known"; entry: LedgerEntry }
   | { outcome: "in_flight" | "reused"; entry: LedgerEntry }
-  /** The other side has answered, and the ledger does not: others will take it for unknown. */
+  /** The provider responded but the ledger is unavailable, so other callers will see an unknown outcome. */
   | { outcome: "unrecorded"; sent: SendResult; key: string };
 
-/** A version of somebody's claim, and since when this process has seen it unchanged. */
+/** A version of another sender's claim, and when this process first observed it. */
 export interface SendSighting {
   version: bigint;
   since: MonoTime;
@@ -73,20 +73,20 @@ export interface RunDeps {
   clock: Clock;
   random: Random;
   /**
-   * What callers that do not wait have seen of claims: a sender that is gone is found by the next of them. Left out: each
-   * call begins to look anew.
+   * Claim observations shared between calls, so that callers that do not wait still detect an expired claim. If
+   * omitted, each call starts its own observation.
    */
   sightings?: Map<string, SendSighting>;
 }
 
-/** A new look at what another one sends, in milliseconds. */
+/** Poll interval while another sender holds the claim. */
 const lookMs = 250;
-/** The oldest is forgotten first: whoever asks for that one begins to look anew. */
+/** The oldest observation is evicted first, which restarts the expiry timer for that claim. */
 const sightingsMost = 10_000;
-/** So often what got no answer is tried again, with pauses that double from 100 ms: 51 s in all. */
+/** Retries after an unknown outcome. The delay doubles from 100 ms, for 51 s in total. */
 const tries = 9;
 
-/** In the form of a UUID, which every API takes as a key. */
+/** Derives the provider's idempotency key. It is formatted as a UUID, which every API accepts. */
 export const upstreamKey = (
   { resource, name, id, salt }: Pick<Run, keyof EffectName | "salt">,
   series: number,
@@ -104,7 +104,7 @@ export const upstreamKey = (
   ].join("-");
 };
 
-/** Tries again where no answer comes. */
+/** Retries with backoff on {@link OutcomeUnknown}. */
 const patiently = async <T>({ clock }: RunDeps, attempt: (failures: number) => Promise<T>): Promise<T> => {
   for (let failures = 0; ; failures += 1) {
     try {
@@ -116,7 +116,7 @@ const patiently = async <T>({ clock }: RunDeps, attempt: (failures: number) => P
   }
 };
 
-/** Writes, and where no answer comes looks whether it was written. */
+/** Writes an entry. After an unknown outcome, reads it back to check whether the write was applied. */
 const surely = (deps: RunDeps, write: Write): Promise<bigint | undefined> => {
   const { ledger } = deps;
   const mine = write.effect.sends.at(-1);
@@ -125,7 +125,7 @@ const surely = (deps: RunDeps, write: Write): Promise<bigint | undefined> => {
     const before = await ledger.read(write);
     const version = (before?.version ?? 0n) === write.expected ? await ledger.write(write) : undefined;
     if (version !== undefined) return version;
-    // Another one was faster, or the first attempt, which may have come only now.
+    // The conflict came from another writer, or from our first attempt arriving late.
     const found = await ledger.read(write);
     const last = found?.effect.sends.at(-1);
     const isOurs = found?.version === write.expected + 1n && found.effect.state === write.effect.state;
@@ -138,24 +138,24 @@ const writeOf = (run: Run): Omit<Write, "expected" | "effect"> => {
   return { resource, name, id, token, leaseMs, keepMs };
 };
 
-/** What there is, the claim of this call included where there was nothing. */
+/** Returns the existing entry, or creates one with this call's claim. */
 const claim = async (deps: RunDeps, write: Omit<Write, "expected">): Promise<LedgerEntry> => {
   try {
     return await deps.ledger.claim(write);
   } catch (error) {
-    // Nothing was written: whoever asks hears of it at once.
+    // An unreachable ledger wrote nothing, so fail immediately.
     if (!(error instanceof OutcomeUnknown) || error instanceof LedgerUnreachable) throw error;
     return patiently(deps, () => deps.ledger.claim(write));
   }
 };
 
-/** Says again and again that this send is on its way, until it is stopped. */
+/** Renews the claim of an in-flight send until the returned function is called. */
 const keepClaim = (deps: RunDeps, run: Run, sender: string): (() => void) => {
   const { ledger, clock } = deps;
   let isOver = false;
   const next = () => clock.timer(run.leaseMs / 3, () => void beat().catch(() => undefined));
   const beat = async (): Promise<void> => {
-    // One that gets no answer is followed by the next.
+    // A failed renewal is retried at the next interval.
     const found = await ledger.read(run).catch(() => undefined);
     if (found?.effect.state === "sent" && found.effect.sends.at(-1)?.sender === sender)
       await ledger
@@ -170,7 +170,7 @@ const keepClaim = (deps: RunDeps, run: Run, sender: string): (() => void) => {
   };
 };
 
-/** Keeps how a send ended, whatever others have written meanwhile. */
+/** Records the outcome of a send, retrying on version conflicts. */
 const record = async (
   deps: RunDeps,
   run: Run,
@@ -190,7 +190,7 @@ const record = async (
   throw new OutcomeUnknown("the ledger does not know this effect any more");
 };
 
-/** Since when the claim stands as it does. */
+/** Returns when this version of the claim was first observed. */
 const unchangedSince = (
   sightings: Map<string, SendSighting>,
   { resource, name, id, version }: LedgerEntry,
@@ -265,7 +265,8 @@ export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promis
     const { effect, version } = entry;
     const last = effect.sends.at(-1);
     if (effect.state === "sent" && last?.sender === sender) {
-      // By now others may have given this sender up, people may have decided, and the other side may have forgotten the key.
+      // After the claim expires, other callers may have marked it unknown, an operator may have reconciled it, and the
+      // provider may have dropped the key.
       if (elapsed(decided, clock.mono()) >= run.leaseMs) {
         await record(deps, run, effect, version, { end: "undone" });
         continue;
@@ -275,7 +276,7 @@ export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promis
     const asked = ask(entry);
     if (asked.outcome === "send") {
       decided = looked;
-      // Whether it was written, and nothing after it, says the next look.
+      // The next iteration checks that this write was applied and is still the latest.
       await surely(deps, { ...writeOf(run), expected: version, effect: asked.effect });
       continue;
     }

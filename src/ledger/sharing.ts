@@ -1,6 +1,6 @@
 /**
- * The ledger of a gateway: callers share statements, and with them the server's writes to its disk. What is asked for a
- * holder while a statement for it is on its way goes together with the next one.
+ * The gateway's batching ledger. Calls that arrive while a statement for the same holder is in flight are combined into
+ * the next statement, and so share one disk flush.
  */
 import { z } from "zod";
 import type { Database } from "../postgres/database.ts";
@@ -10,9 +10,9 @@ import type { Clock } from "../runtime/clock.ts";
 import type { Ledger, Write } from "./port.ts";
 import { answerOf, ledgerEntry, ledgerFailure, makePostgresLedger, newEntry, recordOf } from "./postgres.ts";
 
-/** What waits for a lock holds up the others for so long, in milliseconds. */
+/** Maximum time for which a statement waiting for a lock delays other calls. */
 const patienceMs = 100;
-/** Answers may be long, and are in one statement then. */
+/** Limits the statement size, because stored responses can be large. */
 const mostTogether = 16;
 
 interface SharedCall<In, Out> {
@@ -21,13 +21,13 @@ interface SharedCall<In, Out> {
   reject: (error: unknown) => void;
 }
 
-/** `together` resolves with undefined where one of them was refused, and nothing written: then each goes alone. */
+/** `together` returns undefined if any input was rejected and nothing was written. Each input is then retried alone. */
 const share = <In extends Pick<Write, "resource" | "token">, Out>(
   clock: Pick<Clock, "timer">,
   alone: (input: In) => Promise<Out>,
   together: (inputs: readonly In[]) => Promise<Out[] | undefined>,
 ): ((input: In) => Promise<Out>) => {
-  /** Who waits, for each holder that has a statement on its way: a stale token is stale for all of them. */
+  /** Queued calls for each holder with a statement in flight. They share a token, so all are stale or none is. */
   const lines = new Map<string, SharedCall<In, Out>[]>();
   const run = async (calls: readonly SharedCall<In, Out>[]): Promise<void> => {
     try {
@@ -75,7 +75,7 @@ const share = <In extends Pick<Write, "resource" | "token">, Out>(
 const claimed = z.object({ n: z.number(), entry: ledgerEntry });
 const written = z.object({ n: z.number(), version: z.coerce.bigint().nullable() });
 
-/** Rows of `w`, one for each write; `n` is its place. */
+/** Builds the row set `w` with one row per write. `n` is the index of the write. */
 const rowsOf = (writes: readonly (Omit<Write, "expected"> & { expected?: bigint })[]): string => {
   const rows = writes.map(({ effect, token, expected, ...write }, n) => ({
     ...write,
@@ -95,7 +95,7 @@ export const makeSharingLedger = (
   clock: Pick<Clock, "timer">,
 ): Ledger => {
   const ledger = makePostgresLedger(database);
-  /** Undefined: the server said no to one of them, and nothing was written. */
+  /** Returns undefined if the server rejected the batch, in which case nothing was written. */
   const run = async <Row>(statement: Statement<Row>): Promise<Row[] | undefined> => {
     try {
       return await database.run(statement, { lockMs: patienceMs });

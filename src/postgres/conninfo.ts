@@ -1,9 +1,9 @@
 /**
- * A connection string as libpq reads it: a URI, or `key=value` pairs. pg-connection-string, which comes with the driver,
- * takes `+` for a space, one host only and no pairs, and opens the files that the text names.
+ * Parses a libpq connection string: a URI or `key=value` pairs. The driver's pg-connection-string is unsuitable: it
+ * decodes `+` as a space, supports neither multiple hosts nor pairs, and opens files named in the string.
  */
 
-/** By libpq's keywords. */
+/** Keyed by libpq keyword. */
 export type Settings = ReadonlyMap<string, string>;
 
 export type ParsedSettings = { ok: true; settings: Settings } | { ok: false; message: string };
@@ -79,7 +79,7 @@ export const parseConninfo = (text: string): ParsedSettings => {
   try {
     return parseUri(bare.replace(scheme, ""), /^jdbc:/i.test(bare));
   } catch {
-    // Of decodeURIComponent.
+    // Thrown by decodeURIComponent.
     return wrong("it cannot be read: write % as %25 where it stands for itself");
   }
 };
@@ -93,7 +93,8 @@ const parseUri = (uri: string, isJdbc: boolean): ParsedSettings => {
   let rest = uri;
   const [authority = ""] = uri.split("/", 1);
   if (authority.includes("@")) {
-    // The first @ ends it. A host has none: one that follows belongs to a password that was not encoded.
+    // The first @ normally ends the credentials. A host cannot contain @, so another one indicates an unencoded
+    // password.
     const [, login = "", after = ""] = /^([^@]*(?:@[^@/?]*(?=@))*)@([^]*)$/.exec(uri) ?? [];
     const [user = ""] = login.split(":", 1);
     set("user", user);

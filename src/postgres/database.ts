@@ -1,4 +1,4 @@
-/** Connections to one database: few, bounded in time, and through any pooler. */
+/** A small connection pool for one database. Every operation has a timeout and works through any pooler. */
 import { Pool, type PoolClient, type QueryResult } from "pg";
 import { z } from "zod";
 import type { Clock } from "../runtime/clock.ts";
@@ -8,28 +8,28 @@ import type { Statement } from "./sql.ts";
 import type { DatabaseAddress } from "./url.ts";
 
 export interface RunOptions {
-  /** Patience for the whole of it; when it ends the connection is given up. */
+  /** Timeout for the whole operation. On expiry the connection is discarded. */
   withinMs?: number;
   /** `lock_timeout` of the transaction. */
   lockMs?: number;
-  /** May use the connection that is kept for ending those who block the others. */
+  /** May use the connection reserved for terminating blocking sessions. */
   urgent?: boolean;
   /** Makes `run` fail with SQLSTATE 25006 on a read-only connection, even if the statement only reads. */
   requireWritable?: boolean;
   signal?: AbortSignal | undefined;
 }
 
-/** Statements one after the other on one connection. */
+/** Runs statements sequentially on one connection. */
 export type Session = (text: string) => Promise<Record<string, unknown>[]>;
 
 export interface Database {
-  /** For people: `host:port/database`. */
+  /** `host:port/database`, for messages. */
   readonly where: string;
-  /** One statement in a transaction of its own at READ COMMITTED, in one round trip. Throws {@link DatabaseError}. */
+  /** Runs a statement in its own READ COMMITTED transaction, in one round trip. @throws DatabaseError */
   run<Row>(statement: Statement<Row>, options?: RunOptions): Promise<Row[]>;
-  /** One statement with values, in a transaction of its own. Throws {@link DatabaseError}. */
+  /** Runs a parameterized statement in its own transaction. @throws DatabaseError */
   query(text: string, values: unknown[]): Promise<{ rows: Record<string, unknown>[] }>;
-  /** Several statements, with transactions as they say. The connection is not used again. Throws {@link DatabaseError}. */
+  /** Runs statements that manage their own transactions, then discards the connection. @throws DatabaseError */
   session<T>(use: (session: Session) => Promise<T>, options?: RunOptions): Promise<T>;
   /** Increases whenever a failure retires the pooled connections. */
   generation(): number;
@@ -64,7 +64,7 @@ const tlsOf = ({ sslmode, ca, certificate }: DatabaseAddress) => {
 };
 
 const rowsOf = (result: unknown): Record<string, unknown>[] => {
-  // A text of several statements has a result for each.
+  // A multi-statement query returns one result per statement.
   const results = (Array.isArray(result) ? result : [result]) as QueryResult<Record<string, unknown>>[];
   return results.flatMap(({ rows }) => rows);
 };
@@ -72,7 +72,7 @@ const rowsOf = (result: unknown): Record<string, unknown>[] => {
 export const describeAddress = ({ host, port, database }: DatabaseAddress): string =>
   `${host}:${port}/${database}`;
 
-/** `connections`: how many it has at most, one of them for what is urgent. */
+/** `connections` is the maximum pool size, including one reserved for urgent statements. */
 export const openDatabase = (
   address: DatabaseAddress,
   clock: Pick<Clock, "timer">,
@@ -84,11 +84,11 @@ export const openDatabase = (
     port: address.port,
     database: address.database,
     user: address.user,
-    // A function: an empty text would make the driver look into files and the environment.
+    // A function, because an empty string would make the driver consult password files and the environment.
     password: () => address.password,
     ssl: tlsOf(address),
     options: address.options,
-    // Of what is left out here the driver asks the environment.
+    // The driver reads omitted options from the environment.
     sslnegotiation: "postgres",
     client_encoding: "UTF8",
     application_name: "fenceline",
@@ -100,7 +100,8 @@ export const openDatabase = (
   });
   // An idle connection that breaks is replaced by the next statement.
   pool.on("error", ignore);
-  // One in use rejects its statement. After a pause one read can bring both a connection and its end: listen at once.
+  // An error on a busy connection rejects its query. Listen immediately: after a process pause, one read can deliver
+  // both the handshake and the disconnect.
   pool.on("connect", (client) => client.on("error", ignore));
   const ordinary = makeLimiter(connections - 1);
 
@@ -116,7 +117,7 @@ export const openDatabase = (
     }
   };
 
-  /** Runs with a connection and a bound. `sent` says whether anything can have reached the server. */
+  /** Runs `use` with a connection and a timeout. `sent` tracks whether anything may have reached the server. */
   const within = async <T>(
     use: (client: PoolClient) => Promise<T>,
     { withinMs = defaultTimeoutMs, urgent = false, signal }: RunOptions,
@@ -124,7 +125,7 @@ export const openDatabase = (
   ): Promise<T> => {
     signal?.throwIfAborted();
     const over = new AbortController();
-    // Made only when it is needed: an exception with its stack would cost more than all the rest here.
+    // Create the error lazily, because capturing its stack costs more than the rest of this function.
     const cancel = clock.timer(withinMs, () =>
       over.abort(
         new DatabaseError(sent ? "unknown" : "unreachable", `${where}: no answer within ${withinMs} ms`),
@@ -142,7 +143,7 @@ export const openDatabase = (
     try {
       if (!urgent) give = await ordinary.take(ended);
       const connecting = connect();
-      // One that arrives after its time is not left lying about.
+      // Close a connection that opens after the timeout.
       connecting.then(
         (arrived) => ended.aborted && client === undefined && arrived.release(true),
         () => undefined,
@@ -156,7 +157,7 @@ export const openDatabase = (
       if (signal?.aborted && error === signal.reason) throw error;
       const known = databaseError(error, where, sent, address.password);
       if (isConnectionFault(known)) generation += 1;
-      // The server answered and the transaction is over: the connection can go on.
+      // The connection is reusable if the server responded and the transaction has ended.
       sound = keep && !isConnectionFault(known);
       throw known;
     } finally {
@@ -211,7 +212,7 @@ const takesWrites: Statement<{ writable: boolean }> = {
   row: z.object({ writable: z.boolean() }),
 };
 
-/** The first that takes the login and writes, in the order of libpq: a server that refuses a login ends the search. */
+/** Opens the first address that accepts the credentials and is writable. As in libpq, a rejected login ends the search. */
 export const openFirst = async (
   addresses: readonly DatabaseAddress[],
   clock: Pick<Clock, "timer">,

@@ -9,12 +9,12 @@
  */
 export type DatabaseErrorKind = "unreachable" | "refused" | "unknown";
 
-/** One line for people: what, where, what to do. */
+/** A database failure with a one-line message that gives the address, cause and fix. */
 export class DatabaseError extends Error {
   readonly kind: DatabaseErrorKind;
-  /** Set where the server answered. */
+  /** Set if the server returned an error. */
   readonly sqlstate: string | undefined;
-  /** The JSON object of our own refusals (SQLSTATE FNC..). */
+  /** The JSON detail of a guard rejection (SQLSTATE FNC..). */
   readonly detail: Readonly<Record<string, unknown>>;
 
   constructor(

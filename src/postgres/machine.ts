@@ -1,11 +1,11 @@
-/** What psql finds on the machine of the person who runs it: see "Connection Service File" and "Password File" of libpq. */
+/** Local connection settings that psql uses. See "Connection Service File" and "Password File" in the libpq manual. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import path from "node:path";
 import type { Environment } from "../api/environment.ts";
 import type { ParsedSettings } from "./conninfo.ts";
 
-/** Undefined where there is none, or none that may be read. */
+/** Undefined if the file is missing or unreadable. */
 export const readIfThere = (file: string): string | undefined => {
   try {
     return readFileSync(file, "utf8");
@@ -21,7 +21,7 @@ export const loginName = (): string => userInfo().username;
 
 const isWindows = path.sep === "\\";
 
-/** Where a server listens that is configured with nothing else: as Debian builds it, and as it comes. */
+/** Default socket directories of Debian and upstream builds. */
 const socketFolders = ["/var/run/postgresql", "/tmp"];
 
 export const localHost = (port: number): string =>
@@ -29,7 +29,7 @@ export const localHost = (port: number): string =>
     ? "localhost"
     : (socketFolders.find((folder) => existsSync(`${folder}/.s.PGSQL.${port}`)) ?? "/var/run/postgresql");
 
-/** The settings that stand under `[name]`. */
+/** Reads the `[name]` section of the connection service file. */
 export const serviceSettings = (env: Environment, name: string): ParsedSettings => {
   const { PGSERVICEFILE: own = inHome(env, ".pg_service.conf"), PGSYSCONFDIR: system } = env;
   const files = [own, ...(system === undefined ? [] : [path.join(system, "pg_service.conf")])];
@@ -66,7 +66,7 @@ const passwordLine = new RegExp(`^${field.repeat(4)}(.*)$`);
 
 const unescaped = (text: string): string => text.replaceAll(/\\(.)/g, "$1");
 
-/** Of the first line `host:port:database:user:password` that fits; a part can be `*`. */
+/** Returns the password from the first matching `host:port:database:user:password` line. `*` matches any value. */
 export const storedPassword = (
   file: string,
   { host, port, database, user }: PasswordKey,
@@ -82,7 +82,7 @@ export const storedPassword = (
   return undefined;
 };
 
-/** psql does not look into a password file that others can read. */
+/** psql ignores a password file with group or world permissions. */
 export const isOpenToOthers = (file: string): boolean => {
   const mode = statSync(file, { throwIfNoEntry: false })?.mode ?? 0;
   return !isWindows && (mode & 0o077) !== 0;

@@ -3,10 +3,10 @@ import { sqlFile } from "./sql-file.ts";
 export interface Migration {
   version: number;
   name: string;
-  /** Code that does not know this version must not work with the schema. */
+  /** A release that does not know this version must not use the schema. */
   breaking: boolean;
   statements: readonly string[];
-  /** Asked of the catalogs, which every role may read: was it applied? */
+  /** SQL condition that is true once the migration is applied. Uses only the catalogs, which every role can read. */
   applied: string;
 }
 
@@ -14,11 +14,11 @@ const hasColumn = (table: string, column: string): string =>
   `exists (select from pg_attribute a join pg_class c on c.oid = a.attrelid join pg_namespace n on n.oid = c.relnamespace
     where (n.nspname, c.relname, a.attname) = ('fenceline', '${table}', '${column}'))`;
 
-/** One statement of the migration to `version`, out of files that follow one another. */
+/** Concatenates SQL files into one statement of the migration to `version`. */
 const statement = (version: number, ...files: readonly string[]): string =>
   `\n${files.map((file) => sqlFile(`schema/v${version}/${file}`)).join(";\n\n")}`;
 
-/** In order, without gaps. One that was released never changes: its checksum is kept in the database. */
+/** Ordered, without gaps. A released migration never changes, because databases store its checksum. */
 export const migrations: readonly Migration[] = [
   {
     version: 1,

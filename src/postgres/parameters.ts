@@ -1,21 +1,21 @@
-/** The parameters of a connection string: which are kept, for whom, and which have to be refused. */
+/** Connection string parameters: which are supported, in which context, and which are rejected. */
 import type { Settings } from "./conninfo.ts";
 
 interface Parameter {
-  /** The variable that stands for it on a person's machine. */
+  /** The equivalent environment variable for the CLI. */
   env?: string;
-  /** Names something of this machine, or runs in it. */
+  /** CLI only, because it refers to local files or changes how the session runs. */
   local?: true;
-  /** The values whose meaning can be kept; left out for any. */
+  /** Supported values. If omitted, any value is accepted. */
   only?: readonly string[];
-  /** What to do where it cannot be kept. */
+  /** The fix to suggest for an unsupported value. */
   instead?: string;
 }
 
-/** Makes no difference to what is done here. */
+/** Accepted and ignored, because it does not affect Fenceline. */
 const unneeded: Parameter = {};
 
-/** Keywords of libpq, and what Prisma, node-postgres, JDBC, SQLAlchemy and poolers add to the URLs that people have. */
+/** libpq keywords, plus parameters that Prisma, node-postgres, JDBC, SQLAlchemy and poolers add to URLs. */
 export const parameters: Readonly<Record<string, Parameter>> = {
   host: { env: "PGHOST" },
   port: { env: "PGPORT" },

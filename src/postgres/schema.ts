@@ -1,4 +1,4 @@
-/** Brings the schema `fenceline` to the version of this program, looks at it, takes it away. */
+/** Installs, upgrades, repairs and removes the `fenceline` schema. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { messageOf } from "../core/message.ts";
@@ -13,7 +13,7 @@ import { gateClass } from "./schema/fragments.ts";
 import { sql } from "./sql.ts";
 import { sqlFile } from "./sql-file.ts";
 
-/** The schema is not one that this program can work with. One line: what, where, what to do. */
+/** This release cannot use the installed schema. The one-line message gives the address, cause and fix. */
 export class SchemaError extends DatabaseError {
   constructor(message: string) {
     super("refused", message);
@@ -21,9 +21,9 @@ export class SchemaError extends DatabaseError {
   }
 }
 
-/** Roles of the guard are missing, or a right, and this login may not make up for it. */
+/** Guard roles or privileges are missing, and the current database role cannot create them. */
 export class AdministratorNeeded extends SchemaError {
-  /** What an administrator has to run, once. */
+  /** Statements that an administrator must run once. */
   readonly statements: readonly string[];
 
   constructor(where: string, statements: readonly string[]) {
@@ -39,7 +39,7 @@ const createRoles = sqlFile("schema/roles");
 const ownSchema = sqlFile("schema/ownership");
 const trial = sqlFile("schema/trial");
 const release = sqlFile("schema/release");
-/** SQLSTATE of the trial where the guard answered, and not as it must. */
+/** SQLSTATE raised when the guard returns unexpected results in the self-test. */
 const trialFailed = "FNC11";
 
 const checksumOf = ({ statements }: Pick<Migration, "statements">): string =>
@@ -55,13 +55,13 @@ create table if not exists fenceline.migration (
   applied timestamptz not null default now()
 )`;
 
-/** In the book, which its owner reads, and in a comment, which everybody does. */
+/** Records a migration in the owner-only migration table and in the schema comment, which every role can read. */
 const note = ({ version, name, breaking, ...migration }: Migration): string =>
   sql`insert into fenceline.migration (version, name, checksum, breaking)
     values (${version}, ${name}, ${checksumOf(migration)}, ${breaking ? "true" : "false"});
   comment on schema fenceline is ${versionComment(version)}`;
 
-/** The statements of an installation from nothing, in order, for people to read. */
+/** The statements of a fresh installation, in order, for review. */
 export const installation = (known: readonly Migration[] = migrations): string[] => [
   createRoles,
   ownSchema,
@@ -72,7 +72,7 @@ export const installation = (known: readonly Migration[] = migrations): string[]
   createDdlGuard,
 ];
 
-/** Versions to apply. Throws {@link SchemaError} where the schema is another program's. */
+/** Returns the pending migrations. @throws SchemaError if the installed schema is incompatible. */
 const missing = async (
   session: Session,
   where: string,
@@ -104,18 +104,18 @@ const makeRoles = async (session: Session, where: string): Promise<void> => {
   }
 };
 
-/** New marks are numbered after those that were carried here row by row. */
+/** Advances the ID sequence past rows of `fenceline.mark` that were imported individually. */
 const countOn = `select setval(pg_get_serial_sequence('fenceline.mark', 'id'), max(id)) from fenceline.mark
   having max(id) > coalesce(pg_sequence_last_value(pg_get_serial_sequence('fenceline.mark', 'id')::regclass), 0)`;
 
-/** Says so, and leaves nothing, where the guard does not work on this server. */
+/** Runs the self-test, which leaves nothing behind. @throws SchemaError if the guard does not work on this server. */
 const tryOut = async (session: Session, where: string): Promise<void> => {
   try {
     await session(trial);
   } catch (error) {
     const { kind, sqlstate, detail } = databaseError(error, where, true);
     if (kind !== "refused") throw error;
-    // The table of the trial is our own: what the server says of it shows nothing of others.
+    // The self-test uses its own table, so the server's message cannot expose user data.
     const seen =
       sqlstate === trialFailed
         ? `SQLSTATE ${String(detail["seen"])} in a trial`
@@ -124,7 +124,7 @@ const tryOut = async (session: Session, where: string): Promise<void> => {
   }
 };
 
-/** Made anew they would be empty, and nobody would hear that old tokens are forgotten. */
+/** Recreating lost tables empty would silently make stale tokens valid again. */
 const refuseLostTables = async (
   session: Session,
   where: string,
@@ -142,10 +142,7 @@ const refuseLostTables = async (
     );
 };
 
-/**
- * Brings tables and functions to what this program knows, repairs them, and tries the guard. Returns what was
- * applied.
- */
+/** Migrates and repairs tables and functions, then runs the self-test. Returns the applied versions. */
 const bring = async (session: Session, where: string, known: readonly Migration[]): Promise<number[]> => {
   const due = await missing(session, where, known);
   const made = known.filter((migration) => !due.includes(migration));
@@ -155,18 +152,18 @@ const bring = async (session: Session, where: string, known: readonly Migration[
     "select nspowner = 'fenceline_owner'::regrole as ours from pg_namespace where nspname = 'fenceline'",
   );
   if (schema?.["ours"] !== true) {
-    // It works as it is; `findBypasses` reports that there is a newer one.
+    // The installed version still works. `findBypasses` reports the available upgrade.
     if (broken.length === 0 && !due.some(({ breaking }) => breaking)) return [];
     throw new SchemaError(
       `${where}: a superuser installed the guard, and only one can change it: run fenceline guard install as a superuser`,
     );
   }
-  // As the version left them that is there: the next one builds on it.
+  // Restore the installed version's definitions first, because the next migration builds on them.
   for (const change of broken) await session(restored(known, change));
   const applied: number[] = [];
   for (const migration of due) {
     const [found] = await session(`select ${migration.applied} as there`);
-    // Where only the definitions were restored the tables are there, and the book is empty.
+    // After a schema-only restore the tables exist, but the migration table is empty.
     if (found?.["there"] !== true) {
       for (const statement of migration.statements) await session(statement);
       applied.push(migration.version);
@@ -179,9 +176,9 @@ const bring = async (session: Session, where: string, known: readonly Migration[
 };
 
 /**
- * Installs, upgrades or repairs, all or nothing; several at once take turns. Nothing is left where the guard does not work on
- * this server. Needs a superuser, or a login that may create in the database and has the roles or may make them. Returns
- * the versions that were applied.
+ * Installs, upgrades or repairs the guard atomically. Concurrent calls are serialized, and a failed self-test rolls
+ * everything back. Requires a superuser, or a role with CREATE on the database that has the guard's roles or can create
+ * them. Returns the applied versions.
  */
 export const migrate = (database: Database, known: readonly Migration[] = migrations): Promise<number[]> =>
   database.session(
@@ -200,7 +197,7 @@ export const migrate = (database: Database, known: readonly Migration[] = migrat
     { withinMs: 60_000 },
   );
 
-/** By an owner, where the schema is a superuser's. */
+/** Unguards the caller's own tables when a superuser owns the schema. */
 const releaseTables = async (session: Session, where: string): Promise<void> => {
   try {
     await session(release);
@@ -213,8 +210,8 @@ const releaseTables = async (session: Session, where: string): Promise<void> => 
 };
 
 /**
- * Takes away schema and triggers, and roles that no other database of the server needs. The marks are lost. False where the
- * schema is a superuser's, and this login none: then its own tables are free, and the rest stays.
+ * Drops the schema, its triggers, and roles that no other database on the server uses. High-water marks are lost.
+ * Returns false if a superuser owns the schema and the caller is not one: then only the caller's tables are unguarded.
  */
 export const removeSchema = (database: Database): Promise<boolean> =>
   database.session(
@@ -229,10 +226,10 @@ export const removeSchema = (database: Database): Promise<boolean> =>
         return false;
       }
       await session(dropDdlGuard);
-      // The functions, and with them every trigger that calls one, on whatever table.
+      // Dropping the functions cascades to every trigger that calls them.
       await session("drop schema if exists fenceline cascade");
       for (const statement of [
-        // What the probe was given elsewhere in this database would keep the role.
+        // Remaining privileges of the prober role would prevent dropping it.
         "if to_regrole('fenceline_prober') is not null then drop owned by fenceline_prober; end if;",
         ...roleNames.toReversed().map((role) => `drop role if exists ${role};`),
       ])

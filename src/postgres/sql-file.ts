@@ -1,9 +1,9 @@
-/** SQL that stands in files beside this one. The build puts their texts in this module's place: see rolldown.config.ts. */
+/** Loads SQL files relative to this module. The build inlines their contents: see rolldown.config.ts. */
 import { readFileSync } from "node:fs";
 
 /**
- * The text of `NAME.sql`, without the comment at its head, which ends with the first empty line: a released statement is
- * sent as it always was, because databases keep its checksum.
+ * Returns `NAME.sql` without its header comment, which ends at the first empty line. The rest of a released migration
+ * must never change, because databases store its checksum.
  */
 export const sqlFile = (name: string): string =>
   readFileSync(new URL(`${name}.sql`, import.meta.url), "utf8")

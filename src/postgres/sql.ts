@@ -1,4 +1,4 @@
-/** Statements as values: a text that is ready to be sent, and the shape of its rows. */
+/** A statement is ready-to-send SQL plus the schema of its result rows. */
 import { escapeLiteral } from "pg";
 import type { z } from "zod";
 
@@ -8,8 +8,8 @@ export interface Statement<Row> {
 }
 
 /**
- * Puts values into a statement as literals. One simple query can then open a transaction at an isolation level, do its
- * work and commit in a single round trip, through any pooler; bound parameters cannot.
+ * Interpolates values as escaped literals. Unlike bound parameters, this lets one simple query begin a transaction at a
+ * given isolation level, run and commit in a single round trip through any pooler.
  */
 export const sql = (
   parts: TemplateStringsArray,
@@ -27,14 +27,14 @@ const literal = (value: string | bigint | number | undefined): string => {
   }
 };
 
-/** One word for a shell. */
+/** Quotes text as a single shell argument. */
 export const shellWord = (text: string): string =>
   /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 
-/** As a shell takes it: an administrator's psql runs it in the database that its environment names. */
+/** Formats a statement as a psql command, which connects using the administrator's environment variables. */
 export const inPsql = ({ text }: Pick<Statement<unknown>, "text">): string => `psql -c ${shellWord(text)}`;
 
-/** Puts values in place of `:'name'` and SQL in place of `:name`, as psql does. */
+/** Replaces `:'name'` with a literal and `:name` with SQL, as psql does. */
 export const fill = (
   text: string,
   values: Readonly<Record<string, string>>,

@@ -4,7 +4,7 @@ import { parseDatabaseUrl } from "./url.ts";
 const url = "postgres://app:pass@db.shop:6432/books";
 const home = { HOME: "/nonexistent" };
 
-/** What a text leads to, in short; or why it leads nowhere. */
+/** Returns a summary of the parsed address, or the error message. */
 const read = (text: string, ca?: string, person?: Record<string, string>): unknown => {
   const parsed = parseDatabaseUrl(text, ca, person);
   if (!parsed.ok) return parsed.message;
@@ -12,7 +12,7 @@ const read = (text: string, ca?: string, person?: Record<string, string>): unkno
   return `${user}:${password}@${host}:${port}/${database} ${sslmode}`;
 };
 
-describe("a URL as it is saved", () => {
+describe("accepts a saved URL", () => {
   test.for([
     ["as it is", url],
     ["with a byte-order mark and the line end of Windows", `\uFEFF${url}\r\n`],
@@ -47,29 +47,29 @@ describe("a URL as it is saved", () => {
     expect(read(text, undefined, home)).toBe(expected);
   });
 
-  test("a password with an @ that was not encoded is taken whole", () => {
+  test("keeps an unencoded @ in the password", () => {
     expect(read("postgres://app:p@ss#1@db.shop/books?sslmode=require&application_name=a@b")).toBe(
       "app:p@ss#1@db.shop:5432/books require",
     );
   });
 });
 
-describe("what a tenant wrote", () => {
+describe("a URL from a Secret", () => {
   test.for([
     ["", "verify-full"],
     ["?sslmode=disable", "disable"],
     ["?sslmode=require", "require"],
     ["?sslmode=require&channel_binding=require", "verify-full"],
     ["?pgbouncer=true&schema=shop&connect_timeout=5&target_session_attrs=read-write", "verify-full"],
-  ])("%j is %s", ([query, sslmode]) => {
+  ])("%j selects %s", ([query, sslmode]) => {
     expect(read(`${url}${query}`)).toBe(`app:pass@db.shop:6432/books ${sslmode}`);
   });
 
-  test("with a CA beside it `require` compares with that", () => {
+  test("verifies against the CA with sslmode=require if a CA is given", () => {
     expect(read(`${url}?sslmode=require`, "a certificate")).toContain(" verify-ca");
   });
 
-  test("loopback is no exception: it is that of the controller", () => {
+  test("defaults to verify-full on loopback too", () => {
     expect(read("postgres://app@127.0.0.1/books")).toContain(" verify-full");
   });
 
@@ -96,7 +96,7 @@ describe("what a tenant wrote", () => {
   });
 });
 
-describe("what cannot be taken is named, with what to do", () => {
+describe("reports the cause and fix for an invalid URL", () => {
   test.for([
     ["mysql://app@db/books", "it must begin with postgres://"],
     [`# ${url}`, "it cannot be read: write postgres://user:password@host:5432/database"],
@@ -132,7 +132,7 @@ describe("what cannot be taken is named, with what to do", () => {
   });
 });
 
-test("a person is told where a server need not prove who it is, and of what is not used", () => {
+test("warns CLI users about an unverified server and ignored parameters", () => {
   const notes = (text: string, ca?: string) => {
     const parsed = parseDatabaseUrl(text, ca, home);
     return parsed.ok ? parsed.notes : parsed.message;
@@ -146,6 +146,6 @@ test("a person is told where a server need not prove who it is, and of what is n
   ]);
 });
 
-test("the system's own certificates prove a name", () => {
+test("sslrootcert=system implies verify-full", () => {
   expect(read(`${url}?sslrootcert=system`, undefined, home)).toContain(" verify-full");
 });

@@ -1,10 +1,10 @@
 /**
- * Where a database is, out of what people write. One parser for two kinds of reader:
+ * Parses a connection string into database addresses. The rules depend on its source:
  *
- * | the text belongs to | files, sockets, environment of this machine | without `sslmode` |
+ * | Source | Local files, sockets and environment | Default `sslmode` |
  * | --- | --- | --- |
- * | a tenant, in a Secret | none can be named | `verify-full`: a fence behind a connection that anybody can redirect is none |
- * | a person at the command line | as psql takes them | `prefer`, as psql |
+ * | a tenant's Secret | not allowed | `verify-full`, because a redirected connection would defeat fencing |
+ * | the command line | as in psql | `prefer`, as in psql |
  */
 import tls from "node:tls";
 import type { DatabaseLogin } from "../api/database-login.ts";
@@ -23,18 +23,18 @@ import {
 } from "./machine.ts";
 
 export interface DatabaseAddress {
-  /** A name or address; for a person also the folder of a socket. */
+  /** A host name or IP address. The CLI also accepts a socket directory. */
   host: string;
   port: number;
   database: string;
   user: string;
   password: string;
   sslmode: SslMode;
-  /** Certificates to trust, PEM; undefined for those of the platform. */
+  /** Trusted CA certificates in PEM format. Undefined selects the default trust store. */
   ca: string | undefined;
-  /** Who asks, PEM. */
+  /** Client certificate and key in PEM format. */
   certificate?: { cert: string; key: string } | undefined;
-  /** For the server, as `-c name=value`. */
+  /** Server options, such as `-c name=value`. */
   options?: string | undefined;
   connectMs?: number | undefined;
 }
@@ -48,16 +48,16 @@ export type ParsedAddress =
   | {
       ok: true;
       address: DatabaseAddress;
-      /** To be tried after it, in this order: other hosts, and the same without TLS. A tenant's text has none. */
+      /** Fallbacks in order: other TLS modes and other hosts. Always empty for a Secret. */
       others: readonly DatabaseAddress[];
-      /** What a person should know, a line each. */
+      /** One-line warnings for the CLI user. */
       notes: readonly string[];
     }
   | { ok: false; message: string };
 
 const wrong = (message: string) => ({ ok: false, message: `database URL: ${message}` }) as const;
 
-/** What a person left out, as psql finds it: the text comes first, then a service, then variables. */
+/** Fills in omitted settings with psql's precedence: connection string, service file, environment variables. */
 const completed = (written: Settings, env: Environment): ParsedSettings => {
   const settings = new Map<string, string>();
   for (const [name, { env: variable = "" }] of Object.entries(parameters)) {
@@ -79,7 +79,7 @@ const completed = (written: Settings, env: Environment): ParsedSettings => {
 
 type HostPort = Pick<DatabaseAddress, "host" | "port">;
 
-/** Hosts and ports are lists of the same length, or there is one port for all. */
+/** Requires either one port per host or a single port for all hosts. */
 const hostsOf = (settings: Settings): HostPort[] | string => {
   const hosts = (settings.get("host") ?? "").split(",").map((host) => host.trim());
   const ports = (settings.get("port") ?? "").split(",").map((port) => port.trim() || "5432");
@@ -90,11 +90,11 @@ const hostsOf = (settings: Settings): HostPort[] | string => {
   return hosts.map((host, index) => ({ host, port: Number(ports[index] ?? ports[0]) }));
 };
 
-/** On this machine, where nobody can listen in. */
+/** Whether the connection stays on this machine, out of reach of network eavesdroppers. */
 const isNearby = (host: string): boolean =>
   host.startsWith("/") || /^(localhost|127(\.\d+){3}|::1)$/.test(host);
 
-/** How a person's connection is secured, each way to be tried in turn, and the files that it needs. */
+/** Resolves the TLS modes that the CLI tries in order, and loads their certificates. */
 const securityOf = (settings: Settings, env: Environment, ownCa: string | undefined) => {
   const file = (name: string, usual: string): string | undefined => {
     const named = settings.get(name) || undefined;
@@ -124,9 +124,9 @@ const securityOf = (settings: Settings, env: Environment, ownCa: string | undefi
   return { modes: [strict(asked, settings, ca)], ca, certificate };
 };
 
-/** As libpq: where a CA is given, `require` compares with it. */
+/** As in libpq, `require` verifies the certificate if a CA is given. */
 const strict = (mode: SslMode, settings: Settings, ca: string | undefined): SslMode => {
-  // The driver cannot insist on it. A server that has proved its name leaves no room for one in the middle either.
+  // The driver cannot enforce channel binding. Verifying the host name also prevents a man-in-the-middle attack.
   if (settings.get("channel_binding") === "require") return "verify-full";
   return mode === "require" && ca !== undefined ? "verify-ca" : mode;
 };
@@ -134,8 +134,8 @@ const strict = (mode: SslMode, settings: Settings, ca: string | undefined): SslM
 const controls = /\p{Cc}/u;
 
 /**
- * Reads a connection string. `person` is the environment of whoever wrote it at the command line; without it the text is
- * a tenant's. The message names what is wrong, and never quotes the text.
+ * Parses a connection string. Pass the user's environment to apply the CLI rules; without it, the rules for a tenant's
+ * Secret apply. Error messages never quote the string.
  */
 export const parseDatabaseUrl = (text: string, ca?: string, person?: Environment): ParsedAddress => {
   const written = parseConninfo(text);
@@ -181,7 +181,7 @@ const ofTenant = (
   ca: string | undefined,
 ): ParsedAddress => {
   if (place === undefined || place.host === "") return wrong("it names no host");
-  // A path would be a socket of this machine.
+  // A path would select a Unix socket on the controller's machine.
   if (more.length > 0 || place.host.includes("/")) return wrong("the host must be one name or address");
   const mode = settings.get("sslmode") || "verify-full";
   if (!isSslMode(mode)) return wrong(`sslmode must be one of ${sslModes.join(", ")}`);

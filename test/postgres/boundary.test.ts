@@ -25,7 +25,7 @@ const boundaryOf = (resource: string, onEvicted?: (pid: number) => void, through
     ...(onEvicted !== undefined && { onEvicted }),
   });
 
-test("the mark is raised by one attempt, and the others are refused", async () => {
+test("accepts an advance from one attempt and rejects others with the same token", async () => {
   const { resource } = await db.guarded(41);
   const boundary = boundaryOf(resource);
   expect(await boundary.advance(42n as Token, holder("a"))).toEqual({ outcome: "ok" });
@@ -40,7 +40,7 @@ test("the mark is raised by one attempt, and the others are refused", async () =
   expect(await boundaryOf("no/where").marks()).toEqual({ outcome: "missing" });
 });
 
-test("a holder that is stopped inside its transaction is ended after the limit", async () => {
+test("terminates a holder that stalls in its transaction after the eviction timeout", async () => {
   const { table, resource } = await db.guarded(41);
   const frozen = await db.as("worker");
   await frozen.query("begin");
@@ -57,7 +57,7 @@ test("a holder that is stopped inside its transaction is ended after the limit",
   ]);
 });
 
-test("a session that takes its time to end is reported once", async () => {
+test("reports a slowly terminating session once", async () => {
   const { resource } = await db.guarded(41);
   const slow = await db.as("worker");
   await slow.query("begin");
@@ -84,7 +84,7 @@ test("a session that takes its time to end is reported once", async () => {
 
 const gone = Object.assign(new Error("the session has ended"), { code: "gone" });
 
-test("after a restart it is closed until it is opened by what closed it", async () => {
+test("stays closed after a restart until reopened with the matching closing ID", async () => {
   const { table, resource } = await db.guarded(41);
   const boundary = boundaryOf(resource);
   await db.admin.query("update fenceline.mark set home = 'elsewhere' where resource = $1", [resource]);
@@ -100,7 +100,7 @@ test("after a restart it is closed until it is opened by what closed it", async 
   expect(await stateOf(worker.query(write))).toBe("00000");
 });
 
-test("a locked table proves nothing and opens nothing; a bypass is reported all the same", async () => {
+test("reports unknown for a locked table, but still detects a bypass", async () => {
   const { table, resource } = await db.guarded(42);
   const boundary = boundaryOf(resource);
   const busy = await db.as("postgres");
@@ -121,7 +121,7 @@ test("a locked table proves nothing and opens nothing; a bypass is reported all 
   expect(await boundary.verify()).toEqual({ outcome: "proven" });
 });
 
-test("a trigger that asks for a right which the probe has not is named as what it is", async () => {
+test("explains a trigger that needs a privilege the probe lacks", async () => {
   const { table, resource } = await db.guarded(42);
   await db.admin.query(`create table public.audit (at timestamptz);
     create function public.audit() returns trigger language plpgsql as

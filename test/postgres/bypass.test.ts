@@ -18,10 +18,10 @@ import {
 } from "../support/postgres/bypasses.ts";
 
 let server: PostgresServer;
-/** Installed by a superuser, and by another login, which can make no event trigger. */
+/** `db` has the DDL guard. `plain` lacks it, like a database installed by a non-superuser. */
 let db: FencedDatabase;
 let plain: FencedDatabase;
-/** Where rows come from that are carried here. */
+/** The source of imported rows. */
 let source: FencedDatabase;
 
 beforeAll(async () => {
@@ -47,7 +47,7 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-/** psql as people use it: SQLSTATE of the first error, `00000` where there was none. */
+/** Runs a script in psql. Returns the SQLSTATE of the first error, or `00000`. */
 const psql = (user: string, script: string): string => {
   const url = server.url(user, db.name);
   const quiet = ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=sqlstate", "-o", "/dev/null"];
@@ -94,7 +94,7 @@ const contents = async ({ table }: Names) =>
 
 const tokens = [undefined, 41, 42] as const;
 
-/** SQLSTATE without a token, with an old one, and with the one that stands. */
+/** Returns the SQLSTATEs with no token, a stale token and the current token. */
 const attempt = async (bypass: WorkerBypass): Promise<string[]> => {
   const seen: string[] = [];
   for (const token of tokens) {
@@ -122,21 +122,21 @@ const once = <T, R>(run: (bypass: T) => Promise<R>): ((bypass: T) => Promise<R>)
 
 const attempted = once(attempt);
 
-test.for(workerBypasses)("$name is refused", async (bypass) => {
+test.for(workerBypasses)("$name is rejected without the current token", async (bypass) => {
   expect(await attempted(bypass)).toEqual(["FNC02", "FNC01", bypass.elsewhere === true ? "FNC02" : "00000"]);
 });
 
 interface Opened {
-  /** What was found, or the SQLSTATE of a refusal. */
+  /** The detected bypasses, or the SQLSTATE if the command was rejected. */
   found: Bypass[] | string;
-  /** What is still open once all that verify prints was run. */
+  /** Bypasses that remain after running all fixes that verify prints. */
   left: string[];
 }
 
 const stillOpen = (found: readonly Bypass[]): string[] =>
   found.filter(({ state }) => state === "open").map(({ door }) => door);
 
-/** What an owner does is rolled back, and looked at and mended before that. */
+/** Opens, detects and repairs a bypass in a transaction that is rolled back. */
 const openedIn = async (fenced: FencedDatabase, bypass: OwnerBypass): Promise<Opened> => {
   const names = await prepare(bypass, fenced);
   const look = async () => (await fenced.admin.query<Bypass>(bypasses(names.resource).text)).rows;
@@ -147,7 +147,7 @@ const openedIn = async (fenced: FencedDatabase, bypass: OwnerBypass): Promise<Op
     if (state !== "00000") return { found: state, left: [] };
     await fenced.admin.query("reset role");
     const found = await look();
-    // As the program repairs it.
+    // Repair functions as `guard install` does.
     for (const change of (await fenced.admin.query(changedFunctions(migrations))).rows)
       await fenced.admin.query(restored(migrations, changedFunction.parse(change)));
     for (const { closeWith } of found.filter(({ state: is }) => is === "open"))
@@ -168,7 +168,7 @@ const open = ({ found }: Opened): string[] =>
     ? [found]
     : [...new Set(found.filter(({ state }) => state === "open").map(({ kind }) => kind))];
 
-test.for(ownerBypasses)("$name is found and closed, or refused by the DDL guard", async (bypass) => {
+test.for(ownerBypasses)("$name is detected and closed, or rejected by the DDL guard", async (bypass) => {
   const found = await opened(bypass);
   expect(open(found.plain)).toEqual(bypass.doors);
   expect(found.plain.found).toContainEqual(expect.objectContaining({ kind: "ddl", state: "warning" }));
@@ -176,7 +176,7 @@ test.for(ownerBypasses)("$name is found and closed, or refused by the DDL guard"
   expect([found.plain.left, found.kept.left]).toEqual([[], []]);
 });
 
-test("installing again closes all of them that are the guard's own", async () => {
+test("reinstalling closes every bypass caused by damage to the guard", async () => {
   await using fenced = await fencedDatabase(server);
   const { admin, name } = fenced;
   await admin.query(`${dropDdlGuard}; grant create on schema public to owner`);
@@ -204,7 +204,7 @@ test("installing again closes all of them that are the guard's own", async () =>
 
 const carried = once((bypass: RowImport) => bypass.run({ lab: inject("postgres"), server, db, source }));
 
-test.for(rowImports)("$name brings nothing past the guard unseen", async (bypass) => {
+test.for(rowImports)("$name does not bypass the guard undetected", async (bypass) => {
   const { answers, landed, doors } = await carried(bypass);
   const { expected } = bypass;
   expect(answers).toEqual(expected.answers);
@@ -212,7 +212,7 @@ test.for(rowImports)("$name brings nothing past the guard unseen", async (bypass
   expect([...new Set(doors.map(({ kind }) => kind))]).toEqual(expected.doors ?? []);
 });
 
-test("nothing is open in a database as it should be", async () => {
+test("a correctly configured database has no open bypass", async () => {
   const names = await prepare();
   const database = db.open();
   expect(await findBypasses(database, names.resource)).toEqual([
@@ -222,7 +222,7 @@ test("nothing is open in a database as it should be", async () => {
   ]);
 });
 
-/** As a reader sees it: without the numbers of this run. */
+/** Removes run-specific numbers from names in the generated page. */
 const plainNames = (text: string): string =>
   text
     .replaceAll(/public\.way_\d+/g, "public.orders")
@@ -248,7 +248,7 @@ const closing = ({ found }: Opened): string => {
   return `found: ${door.kind}, ${door.state}. Close with \`${plainNames(door.closeWith)}\``;
 };
 
-test("docs/reference/guard-bypasses.md is what was seen", async () => {
+test("docs/reference/guard-bypasses.md matches the observed behavior", async () => {
   const written = await Promise.all(
     workerBypasses.map(async (bypass) => {
       const [none, old, own] = await attempted(bypass);

@@ -1,4 +1,4 @@
-/** `fenceline dev` on a database that somebody has already. */
+/** `fenceline dev` with an existing database. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -20,7 +20,7 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-test("it guards a table while it runs, each time anew, and leaves the database as it was", async () => {
+test("guards a table during each run and removes the guard on exit", async () => {
   const query = (text: string) => server.admin((client) => client.query(text));
   await query("create table orders (id int primary key, state text); insert into orders values (1)");
   const urlFile = path.join(home, "url");
@@ -38,7 +38,7 @@ test("it guards a table while it runs, each time anew, and leaves the database a
   }
 }, 150_000);
 
-test("the ledger of its gateway stands there, too, until it ends", async () => {
+test("stores the gateway's ledger in the database until exit", async () => {
   const schemas = "select to_regnamespace('fenceline') is not null as there";
   const schemaThere = () => server.admin(async (client) => (await client.query(schemas)).rows);
   await using upstream = await startUpstream();

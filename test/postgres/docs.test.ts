@@ -7,7 +7,7 @@ const { db } = await startDatabase();
 
 const read = (name: string): string => readFileSync(new URL(`../../docs/${name}`, import.meta.url), "utf8");
 
-test("docs/guides/postgresql.md and docs/operations/postgresql.md: their statements run as they are printed, in their order", async () => {
+test("the SQL in docs/guides/postgresql.md and docs/operations/postgresql.md runs as printed, in order", async () => {
   await db.admin.query(`create schema shop; create type order_state as enum ('new', 'paid', 'sent');
     create table shop.orders (id int primary key, state text not null); insert into shop.orders values (7, 'new');
     create table shop.stock (id int primary key, left_over int); insert into shop.stock values (7, 3)`);
@@ -15,7 +15,7 @@ test("docs/guides/postgresql.md and docs/operations/postgresql.md: their stateme
   const blocks = [...pages.matchAll(/```sql\n([^`]+)```/g)].map(([, text = ""]) => text);
   expect(blocks).toHaveLength(6);
   for (const [index, text] of blocks.entries()) {
-    // A controller has granted by the time that somebody writes.
+    // The write example assumes that the controller has granted a token.
     if (index === 1) await db.advance("shop/orders", 42);
     expect([text, await stateOf(db.admin.query(text))]).toEqual([text, "00000"]);
   }
@@ -27,7 +27,7 @@ test("docs/guides/postgresql.md and docs/operations/postgresql.md: their stateme
   ]);
 });
 
-test("docs/guides/postgresql.md: the refusal looks as it is printed", async () => {
+test("docs/guides/postgresql.md shows the actual rejection message", async () => {
   const { resource } = await db.guarded(42);
   const error: unknown = await db.admin
     .query("select fenceline.enter($1, 41)", [resource])

@@ -33,7 +33,7 @@ afterAll(async () => {
 const effects = (user: string, ...args: string[]) =>
   cli(["effects", ...args, "--database-url-file", join(folder, user)]);
 
-test("was it charged? list, look, decide", async () => {
+test("lists, shows and reconciles an effect with an unknown outcome", async () => {
   expect((await effects("reader", "list")).stdout).toMatch(/no unresolved effects/);
   const charge = (send: () => Promise<unknown>) =>
     runEffect(pool, { resource, token: 42n }, { name: "charge", id: "2026/7" }, send).catch(
@@ -89,7 +89,7 @@ test.each([
     "--reason is required for the audit record",
   ],
   [["reconcile", "shop/orders", "charge/1", "--outcome", "rejected", "--reason", "  "], "not only spaces"],
-])("%s is told what is wrong in one line", async (args, words) => {
+])("%s fails with a one-line error", async (args, words) => {
   const { code, stderr } = await effects("admin", ...args);
   expect(code).toBeGreaterThan(0);
   expect(stderr).toContain(words);

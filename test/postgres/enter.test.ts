@@ -19,7 +19,7 @@ const oneStatement = (table: string, resource: string, token: number | string, v
   );
 
 describe("Hold, OnGrant", () => {
-  test("the granted token writes, a lower one is refused and changes nothing", async () => {
+  test("accepts the current token and rejects a lower one without changing data", async () => {
     const { table, resource } = await db.guarded(42);
     expect(await transact(worker, { token: 42, resource }, `update ${table} set v = 'b' where id = 1`)).toBe(
       "00000",
@@ -31,12 +31,12 @@ describe("Hold, OnGrant", () => {
     expect(await db.mark(resource)).toMatchObject({ granted: "42", used: "42", refused: "1", closing: null });
   });
 
-  test("a write without a token is refused", async () => {
+  test("rejects a write without a token", async () => {
     const { table } = await db.guarded(42);
     expect(await stateOf(worker.query(`update ${table} set v = 'a'`))).toBe("FNC02");
   });
 
-  test("the late write of a holder that never learned of its loss is refused", async () => {
+  test("rejects a late write from a holder that is unaware it lost the lease", async () => {
     const { table, resource } = await db.guarded(41);
     expect(await transact(worker, { token: 41, resource }, `update ${table} set v = 'a'`)).toBe("00000");
     await db.advance(resource, 42);
@@ -47,9 +47,9 @@ describe("Hold, OnGrant", () => {
   test.for([
     ["guarded", "FNC01", "B"],
     ["guard removed", "00000", "A"],
-  ] as const)("A acquires, pauses, expires, B stores, A stores: %s", async ([guard, state, winner]) => {
+  ] as const)("A pauses past its lease, B writes, then A writes: %s", async ([guard, state, winner]) => {
     const { table, resource } = await db.guarded(41);
-    // What A has computed before its pause; without a guard nothing has to be declared.
+    // A writes the result it computed before the pause. An unguarded table needs no token.
     const store = (token: number, result: string) =>
       guard === "guarded"
         ? transact(worker, { token, resource }, `update ${table} set v = '${result}' where id = 1`)
@@ -61,12 +61,12 @@ describe("Hold, OnGrant", () => {
     expect(await value(table)).toBe(winner);
   });
 
-  test("a token above the mark was never issued", async () => {
+  test("rejects a token above the high-water mark as never issued", async () => {
     const { table, resource } = await db.guarded(42);
     expect(await oneStatement(table, resource, 43)).toBe("FNC04");
   });
 
-  test("enter and write in one statement, also where no row is written", async () => {
+  test("checks the token in a single-statement write, even if no row matches", async () => {
     const { table, resource } = await db.guarded(42);
     expect(await oneStatement(table, resource, 42, "one")).toBe("00000");
     expect(await oneStatement(table, resource, 41)).toBe("FNC01");
@@ -76,7 +76,7 @@ describe("Hold, OnGrant", () => {
     expect(await stateOf(worker.query(nothing, [resource, "41"]))).toBe("FNC01");
   });
 
-  test("a holder writes many times under one token, at once", async () => {
+  test("accepts concurrent writes under one token", async () => {
     const { table, resource } = await db.guarded(41);
     const clients = await Promise.all(Array.from({ length: 10 }, () => db.as("worker")));
     const states = await Promise.all(
@@ -88,7 +88,7 @@ describe("Hold, OnGrant", () => {
     expect(await db.mark(resource)).toMatchObject({ used: "41", refused: "0" });
   });
 
-  test("several resources in one transaction, each with its own token", async () => {
+  test("checks each resource's own token in a multi-resource transaction", async () => {
     const a = await db.guarded(7);
     const b = await db.guarded(9);
     await worker.query("begin");
@@ -101,7 +101,7 @@ describe("Hold, OnGrant", () => {
     );
   });
 
-  test("tokens are exact up to the last one, and what is no token is refused", async () => {
+  test("compares tokens exactly up to the maximum and rejects invalid ones", async () => {
     const { table, resource } = await db.guarded(1);
     await db.advance(resource, 9_007_199_254_740_993n);
     expect(await oneStatement(table, resource, "9007199254740992")).toBe("FNC01");
@@ -120,7 +120,7 @@ describe("Hold, OnGrant", () => {
     expect(await stateOf(worker.query("select fenceline.enter($1, null)", [resource]))).toBe("FNC02");
   });
 
-  test("every refusal has its code as message, one JSON object as detail, and a hint", async () => {
+  test("a rejection has its code as the message, a JSON detail and a hint", async () => {
     const { resource } = await db.guarded(42);
     const error = await worker.query("select fenceline.enter($1, 41)", [resource]).catch((e: unknown) => e);
     expect(error).toMatchObject({ code: "FNC01", message: "stale_fencing_token", severity: "ERROR" });
@@ -131,7 +131,7 @@ describe("Hold, OnGrant", () => {
     expect(unknown).toMatchObject({ code: "FNC03", message: "unknown_resource" });
   });
 
-  test("an unclean end, a savepoint and a RESET leave nothing that could be used", async () => {
+  test("a claim does not survive a savepoint rollback, RESET or commit", async () => {
     const { table, resource } = await db.guarded(42);
     const write = `update ${table} set v = 's'`;
     expect(
@@ -152,7 +152,7 @@ describe("Hold, OnGrant", () => {
     expect(await stateOf(worker.query(write))).toBe("FNC02");
   });
 
-  test("a read only transaction cannot enter", async () => {
+  test("a read-only transaction cannot enter", async () => {
     const { resource } = await db.guarded(42);
     expect(
       await transact(
@@ -165,7 +165,7 @@ describe("Hold, OnGrant", () => {
   });
 });
 
-describe("a claim made by hand", () => {
+describe("forged claims", () => {
   const settingOf = async (resource: string): Promise<string> => {
     const { rows } = await db.admin.query(
       "select 'fenceline.c' || id as name from fenceline.mark where resource = $1",
@@ -174,7 +174,7 @@ describe("a claim made by hand", () => {
     return rows[0].name;
   };
 
-  test.for(["42", "0:42", `${"0".repeat(64)}:42`])("of the form %s gains nothing", async (claim) => {
+  test.for(["42", "0:42", `${"0".repeat(64)}:42`])("rejects a claim of the form %s", async (claim) => {
     const { table, resource } = await db.guarded(42);
     const name = await settingOf(resource);
     expect(
@@ -191,14 +191,14 @@ describe("a claim made by hand", () => {
     await worker.query(`reset ${name}`);
   });
 
-  test("with the right transaction and token, but without the proof", async () => {
+  test("rejects the current token without its proof", async () => {
     const { table, resource } = await db.guarded(42);
     const name = await settingOf(resource);
     const forged = `select set_config('${name}', repeat('a', 64) || ':42', true)`;
     expect(await transact(worker, { resource }, forged, `update ${table} set v = 'x'`)).toBe("FNC02");
   });
 
-  test("a claim of another transaction is none", async () => {
+  test("rejects a claim from another transaction", async () => {
     const { table, resource } = await db.guarded(42);
     const name = await settingOf(resource);
     await worker.query("begin");
@@ -215,7 +215,7 @@ describe("a claim made by hand", () => {
     ).toBe("FNC02");
   });
 
-  test("composed from an earlier one of the same token: it is worth no more than to enter", async () => {
+  test("a claim rebuilt from an earlier one gets the same checks as enter", async () => {
     const { table, resource } = await db.guarded(42);
     const name = await settingOf(resource);
     await worker.query("begin");
@@ -238,7 +238,7 @@ describe("a claim made by hand", () => {
     expect(await write()).toBe("FNC01");
   });
 
-  test("a claim put back after its lock was released and the mark moved on is refused", async () => {
+  test("rejects a claim restored after its lock was released and the high-water mark advanced", async () => {
     const { table, resource } = await db.guarded(41);
     const name = await settingOf(resource);
     await worker.query("begin");
@@ -246,14 +246,14 @@ describe("a claim made by hand", () => {
     await worker.query("select fenceline.enter($1, 41)", [resource]);
     const claim = (await worker.query(`select current_setting('${name}') as claim`)).rows[0].claim;
     await worker.query("rollback to a");
-    // Nothing is held any more: this does not wait.
+    // The rollback released the locks, so this does not block.
     await db.advance(resource, 42);
     await worker.query(`select set_config('${name}', '${claim}', true)`);
     expect(await stateOf(worker.query(`update ${table} set v = 'x'`))).toBe("FNC01");
     await worker.query("rollback");
   });
 
-  test("the gate is not given back before the end, whatever the worker unlocks", async () => {
+  test("a worker cannot unlock the gate before its transaction ends", async () => {
     const { table, resource } = await db.guarded(41);
     const issuer = await db.as("issuer");
     await issuer.query("set lock_timeout = '100ms'");
@@ -271,8 +271,8 @@ describe("a claim made by hand", () => {
   });
 });
 
-describe("names of the caller's own", () => {
-  test("that shadow operators and functions change nothing", async () => {
+describe("search_path", () => {
+  test("ignores caller-defined operators and functions that shadow built-in ones", async () => {
     const { table, resource } = await db.guarded(42);
     await db.admin.query(`create schema if not exists evil authorization worker;
       grant create on database ${db.name} to worker`);
@@ -307,7 +307,7 @@ describe("Once", () => {
     return guarded;
   };
 
-  test("one of ten is accepted, the others have used it already and are not stale", async () => {
+  test("accepts one of ten concurrent writes and rejects the rest as already used", async () => {
     const { table, resource } = await once(41);
     const clients = await Promise.all(Array.from({ length: 10 }, () => db.as("worker")));
     const states = await Promise.all(
@@ -320,7 +320,7 @@ describe("Once", () => {
     expect(await oneStatement(table, resource, 42)).toBe("00000");
   });
 
-  test("the grant itself uses nothing up, and a rollback neither", async () => {
+  test("neither a grant nor a rollback consumes the token", async () => {
     const { table, resource } = await once(41);
     expect(await db.mark(resource)).toMatchObject({ granted: "41", used: "0" });
     expect(await transact(worker, { token: 41, resource }, "select 1 / 0")).toBe("22012");
@@ -337,7 +337,7 @@ describe("Once", () => {
     expect(await oneStatement(table, resource, 41)).toBe("FNC08");
   });
 
-  test("a claim saved from a savepoint does not make a second effect", async () => {
+  test("a claim saved from a savepoint does not allow a second write", async () => {
     const { table, resource } = await once(41);
     const name = (
       await db.admin.query("select 'fenceline.c' || id as name from fenceline.mark where resource = $1", [
@@ -356,7 +356,7 @@ describe("Once", () => {
     await worker.query("rollback");
   });
 
-  test("what Hold used stays used when the mode changes", async () => {
+  test("a token used in Hold mode stays used after a mode change", async () => {
     const { table, resource } = await db.guarded(41);
     expect(await oneStatement(table, resource, 41)).toBe("00000");
     await db.admin.query("select fenceline.configure($1, 'Once', 'OnGrant')", [resource]);
@@ -365,7 +365,7 @@ describe("Once", () => {
 });
 
 describe("OnFirstWrite", () => {
-  test("a guard without an issuer: the first token is any, 0 is the bound below", async () => {
+  test("accepts any positive first token when there is no issuer", async () => {
     const { table, resource } = await db.guarded();
     expect(await db.mark(resource)).toMatchObject({ granted: "0", used: "0", closing: null });
     expect(await oneStatement(table, resource, 0)).toBe("22023");
@@ -375,13 +375,13 @@ describe("OnFirstWrite", () => {
     expect(await db.mark(resource)).toMatchObject({ granted: "43", used: "43" });
   });
 
-  test("a raise that is rolled back is none", async () => {
+  test("a rollback undoes raising the high-water mark", async () => {
     const { table, resource } = await db.guarded();
     expect(await transact(worker, { token: 50, resource }, "select 1 / 0")).toBe("22012");
     expect(await oneStatement(table, resource, 41)).toBe("00000");
   });
 
-  test("the first advance brings OnGrant", async () => {
+  test("the first advance switches to OnGrant", async () => {
     const { table, resource } = await db.guarded();
     expect(await oneStatement(table, resource, 41)).toBe("00000");
     await db.advance(resource, 42);
@@ -389,14 +389,14 @@ describe("OnFirstWrite", () => {
     expect(await oneStatement(table, resource, 42)).toBe("00000");
   });
 
-  test("chosen with an issuer it stays", async () => {
+  test("stays in effect when configured after an issuer is set", async () => {
     const { table, resource } = await db.guarded(42);
     await db.admin.query("select fenceline.configure($1, 'Hold', 'OnFirstWrite')", [resource]);
     expect(await oneStatement(table, resource, 44)).toBe("00000");
     expect(await oneStatement(table, resource, 43)).toBe("FNC01");
   });
 
-  test("with an issuer nobody can use up the range, and verify says who could lock a holder out", async () => {
+  test("with an issuer, limits token jumps and warns that other workers could lock out the holder", async () => {
     const { table, resource } = await db.guarded(42);
     await db.admin.query("select fenceline.configure($1, 'Hold', 'OnFirstWrite')", [resource]);
     for (const token of ["9223372036854775807", String(42n + 2n ** 32n + 1n)])
@@ -416,7 +416,7 @@ describe("OnFirstWrite", () => {
     await db.admin.query("drop role another");
   });
 
-  test("two sessions that raise to the same token do not end in a deadlock", async () => {
+  test("two sessions that raise to the same token do not deadlock", async () => {
     const { table, resource } = await db.guarded();
     const [a, b] = [await db.as("worker"), await db.as("worker")];
     for (let token = 1; token <= 40; token += 1) {

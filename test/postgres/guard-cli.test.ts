@@ -23,7 +23,7 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-/** A database with one table, and the command line on it. */
+/** Creates a database with one table, and helpers that run the CLI against it. */
 const database = async () => {
   databases += 1;
   const name = `books_${databases}`;
@@ -53,7 +53,7 @@ const database = async () => {
 
 const orders = ["--table", "orders", "--resource", "shop/orders"];
 
-test("verify without a resource looks at all that are guarded", async () => {
+test("verify checks all guarded resources by default", async () => {
   const { guard, admin } = await database();
   expect(await guard("install")).toMatchObject({ code: 0 });
   expect((await guard("verify")).stderr).toContain("nothing is guarded: run fenceline guard install");
@@ -70,11 +70,11 @@ test("verify without a resource looks at all that are guarded", async () => {
   ]);
   await admin("grant fenceline_worker, keeper to app");
   expect(await guard("verify")).toMatchObject({ code: 1 });
-  // Roles are the whole server's.
+  // Roles are server-wide, so clean up for later tests.
   await admin("revoke fenceline_worker, keeper from app");
 });
 
-test("a name that no FencedResource can have is said", async () => {
+test("warns about a name that is not valid for a FencedResource", async () => {
   const { guard } = await database();
   const said = await guard("install", "--table", "orders", "--resource", "Shop/Orders");
   expect(said).toMatchObject({ code: 0 });
@@ -95,7 +95,7 @@ describe("fenceline guard", () => {
     const verified = await guard("verify", ...orders);
     expect(verified).toMatchObject({ code: 0, stderr: "" });
     expect(verified.stdout).toContain("shop/orders is fenced");
-    // What was tried left nothing behind, and was not counted.
+    // The probe changed nothing and was not counted.
     const { rows } = await admin("select refused::text, granted::text from fenceline.mark('shop/orders')");
     expect(rows).toEqual([{ refused: "1", granted: "0" }]);
     expect(await guard("remove", ...orders)).toMatchObject({ code: 0 });
@@ -104,7 +104,7 @@ describe("fenceline guard", () => {
     expect((await admin("select to_regnamespace('fenceline') as left")).rows).toEqual([{ left: null }]);
   });
 
-  test("verify lists what is open with what closes it, and says so by its code", async () => {
+  test("verify lists open bypasses with their fixes and exits with 1", async () => {
     const { guard, admin } = await database();
     await guard("install", ...orders);
     await admin("grant fenceline_worker to app; grant keeper to app");
@@ -121,7 +121,7 @@ describe("fenceline guard", () => {
     expect(await guard("verify", ...orders)).toMatchObject({ code: 0 });
   });
 
-  test("what verify prints closes what is open, and installing again does so too", async () => {
+  test("both the fixes that verify prints and a reinstall close open bypasses", async () => {
     const { guard, admin, state, psql } = await database();
     await guard("install", ...orders);
     await admin("grant fenceline_worker to app");
@@ -159,7 +159,7 @@ describe("fenceline guard", () => {
     expect(await state("insert into orders values (3)")).toBe("FNC02");
   });
 
-  test("however many functions have another owner, verify says so in one line", async () => {
+  test("verify reports all functions with a changed owner on one line", async () => {
     const { guard, admin } = await database();
     await guard("install", ...orders);
     await admin(`do $$ declare f regprocedure; begin
@@ -174,7 +174,7 @@ describe("fenceline guard", () => {
   });
 
   test.each(["mark", "used", "checkpoint"])(
-    "without its table %s nothing is installed, and the way out that is named works",
+    "install fails if the table %s is missing, and the suggested recovery works",
     async (table) => {
       const { guard, admin, state } = await database();
       await guard("install", ...orders);
@@ -193,7 +193,7 @@ describe("fenceline guard", () => {
     },
   );
 
-  test("a mark that was left behind closes its table, until somebody says that nobody has an old token", async () => {
+  test("a lost high-water mark closes the boundary until an operator reopens it", async () => {
     const { guard, admin, state } = await database();
     await guard("install", ...orders);
     await admin("grant fenceline_worker to app; delete from fenceline.guarded; delete from fenceline.mark");
@@ -209,7 +209,7 @@ describe("fenceline guard", () => {
     expect(await state(write)).toBe("00000");
   });
 
-  test("everything can be removed, whatever is broken", async () => {
+  test("remove --all works on a damaged guard", async () => {
     const { guard, admin, state } = await database();
     await guard("install", ...orders);
     await admin(`drop event trigger fenceline_drop; drop event trigger fenceline_ddl;
@@ -219,7 +219,7 @@ describe("fenceline guard", () => {
     expect((await admin("select from pg_trigger where tgname like 'fenceline%'")).rowCount).toBe(0);
   });
 
-  test("the plan does what install does", async () => {
+  test("the SQL from plan is equivalent to install", async () => {
     const { guard, admin, state } = await database();
     const planned = await cli(["guard", "plan", ...orders, "--mode", "Once"]);
     expect(planned).toMatchObject({ code: 0, stderr: "" });
@@ -229,17 +229,17 @@ describe("fenceline guard", () => {
     expect(await state("delete from orders")).toBe("FNC02");
     const { rows } = await admin("select mode, advance from fenceline.mark");
     expect(rows).toEqual([{ mode: "Once", advance: "OnGrant" }]);
-    // What was run by hand is what the program knows.
+    // The CLI must recognize the manually installed schema.
     expect(await guard("install", ...orders, "--mode", "Once")).toMatchObject({ code: 0, stderr: "" });
   });
 
-  test("the schema alone, for a central database", async () => {
+  test("installs only the schema when no table is given", async () => {
     const { guard, admin } = await database();
     expect(await guard("install")).toMatchObject({ code: 0 });
     expect((await admin("select count(*)::int as n from fenceline.guarded")).rows).toEqual([{ n: 0 }]);
   });
 
-  test("a table that is not there is named, and nothing is installed for it", async () => {
+  test("reports a missing table and installs nothing", async () => {
     const { guard, admin } = await database();
     const misspelt = ["--table", "orders", "--table", "Shop.order", "--resource", "shop/orders"];
     for (const verb of ["install", "remove"]) {
@@ -250,7 +250,7 @@ describe("fenceline guard", () => {
     expect((await admin("select to_regnamespace('fenceline') as made")).rows).toEqual([{ made: null }]);
   });
 
-  test("a view, and a table of another resource, are refused by what they are", async () => {
+  test("rejects a view and another resource's table with specific errors", async () => {
     const { guard, admin } = await database();
     await admin("create view open_orders as select * from orders");
     await guard("install", ...orders);
@@ -260,7 +260,7 @@ describe("fenceline guard", () => {
     expect(other).toMatchObject({ code: 1, stderr: expect.stringContaining("guarded for another resource") });
   });
 
-  test("names are read as SQL reads them", async () => {
+  test("parses table names by SQL rules", async () => {
     const { guard, admin } = await database();
     await admin(`create table ÄB (id int); create table "we""ird.na'me" (id int)`);
     const [odd, resource] = [`"we""ird.na'me"`, ["--resource", "shop/odd"]];
@@ -268,7 +268,7 @@ describe("fenceline guard", () => {
     expect(await guard("verify", "--table", "ÄB", "--table", odd, ...resource)).toMatchObject({ code: 0 });
   });
 
-  test("what cannot work is one line, with no word of the URL", async () => {
+  test("prints one-line errors that never contain the password", async () => {
     const { url } = await database();
     const secret = "postgres://app:hunter2@127.0.0.1:1/books?sslmode=disable";
     const env = { HOME: "/nonexistent", FENCELINE_DATABASE_URL: secret };

@@ -20,7 +20,7 @@ import {
   transact,
 } from "../support/postgres/world.ts";
 
-/** Is the table proved to refuse what it must, and nothing else? */
+/** Whether the probe shows that the table accepts only the current token. */
 const refuses = ({ missing, stale, current }: Probed): boolean =>
   missing === "FNC02" && stale === "FNC01" && current === "00000";
 
@@ -48,8 +48,8 @@ const refusal = async (statement: Promise<unknown>) => {
   return error instanceof Error && "sqlstate" in error ? error.sqlstate : error;
 };
 
-describe("guard, by a login that may act as the owner", () => {
-  test("the probe sees a refusal, changes nothing and is not counted", async () => {
+describe("guarding as the table owner", () => {
+  test("the probe observes rejections, changes nothing and is not counted", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -64,7 +64,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect((await db.admin.query(`select from ${text}`)).rowCount).toBe(0);
   });
 
-  test("the probe sees a guard that was taken out", async () => {
+  test("the probe detects a disabled guard", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -79,7 +79,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect(text).toContain("Orders");
   });
 
-  test("a rule that swallows every write does not look like a guard", async () => {
+  test("the probe does not mistake a rule that discards writes for a guard", async () => {
     const { name, text, resource } = await table();
     await db.admin.query(`create rule r as on update to ${text} do instead nothing`);
     await admin.run(guardTable(name, resource));
@@ -87,7 +87,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect((await issuer.run(probe(resource))).some(refuses)).toBe(false);
   });
 
-  test("what the owner of a table hangs on it has no right of ours while the probe runs", async () => {
+  test("an owner's trigger gains no Fenceline privileges during the probe", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -104,7 +104,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect(rows).toEqual([]);
   });
 
-  test("a table without a key is tried where all tables are published, and the guard installed", async () => {
+  test("installs the guard and probes a keyless table when all tables are published", async () => {
     await using fenced = await fencedDatabase(server);
     await fenced.admin.query("create publication everything for all tables");
     await migrate(fenced.open("postgres"));
@@ -114,7 +114,7 @@ describe("guard, by a login that may act as the owner", () => {
     }
   });
 
-  test("defaults ask the probe for no right; policies for rows do, and hold for it too", async () => {
+  test("the probe needs privileges for row security policies but not for column defaults", async () => {
     const { name, text, resource } = await table("id int");
     await db.admin.query(`create function shop.own_${tables}() returns int language sql as 'select 1';
       revoke execute on function shop.own_${tables}() from public;
@@ -123,13 +123,13 @@ describe("guard, by a login that may act as the owner", () => {
       create policy members on ${text} using (id in (select m.id from shop.members m))`);
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
-    // What the owner hangs on the table runs with the probe's rights: to see every row would be one too many.
+    // The owner's triggers run with the probe's privileges, so the probe must not bypass row security.
     expect(await issuer.run(probe(resource))).toMatchObject([{ current: "42501" }]);
     await db.admin.query("grant select on shop.members to fenceline_prober");
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
   });
 
-  test("a trigger that the probe runs leaves no lock with the issuer, whatever it ends with", async () => {
+  test("a trigger fired by the probe leaves no lock in the issuer's session, even if it fails", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -147,11 +147,11 @@ describe("guard, by a login that may act as the owner", () => {
     }
   });
 
-  test("the server ends a probe that hangs, before its client gives up", async () => {
+  test("the probe's server-side timeout is shorter than the client's", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
-    // What a sequence was set to outlives the probe.
+    // setval survives the probe's rollback.
     await db.admin.query(`create sequence shop.bound;
       create function shop.bound() returns trigger language plpgsql security definer as $$ begin
         perform setval('shop.bound', extract(epoch from current_setting('statement_timeout')::interval)::bigint);
@@ -164,7 +164,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect(seconds).toBeLessThan(10);
   });
 
-  test("again, it repairs what was changed", async () => {
+  test("guarding again repairs modified triggers", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -177,7 +177,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect(await openDoors(resource)).toEqual([]);
   });
 
-  test("one table has one resource, a resource has as many tables as it likes", async () => {
+  test("a table belongs to one resource, and a resource can have several tables", async () => {
     const a = await table();
     const b = await table();
     await admin.run(guardTable(a.name, a.resource));
@@ -190,7 +190,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect(await transact(worker, { token: 42, resource: a.resource }, ...both)).toBe("00000");
   });
 
-  test("what is no table of its own is not guarded", async () => {
+  test("rejects views, partitions, child tables and missing tables", async () => {
     await db.admin.query(`create view shop.seen as select 1 as id; alter view shop.seen owner to owner;
       create table shop.parts_before (id int); create table shop.parts (id int) partition by range (id);
       create table shop.part partition of shop.parts for values from (0) to (9);
@@ -205,14 +205,14 @@ describe("guard, by a login that may act as the owner", () => {
   });
 
   test.for(["orders", "shop/", "/orders", "a/b/c", "a b/c", `shop/${"x".repeat(313)}`])(
-    "a resource called %s is refused",
+    "rejects the resource name %s",
     async (resource) => {
       const { name } = await table();
       expect(await refusal(admin.run(guardTable(name, resource)))).toBe("22023");
     },
   );
 
-  test("unguard frees the table and keeps the mark", async () => {
+  test("unguard allows writes and keeps the high-water mark", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -223,7 +223,7 @@ describe("guard, by a login that may act as the owner", () => {
     expect(await transact(worker, { token: 41, resource }, `insert into ${text} values (2)`)).toBe("FNC01");
   });
 
-  test("configure needs an owner of every table of the resource", async () => {
+  test("configure requires ownership of every table of the resource", async () => {
     const { name, resource } = await table();
     await admin.run(guardTable(name, resource));
     await admin.run(configure(resource, "Once", "OnGrant"));
@@ -237,7 +237,7 @@ describe("guard, by a login that may act as the owner", () => {
 });
 
 describe("the DDL guard", () => {
-  test("lets everyday changes of a guarded table through", async () => {
+  test("allows routine DDL on a guarded table", async () => {
     const { name, text, resource } = await table("id int primary key, v text");
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -261,7 +261,7 @@ describe("the DDL guard", () => {
     expect(await openDoors(resource)).toEqual([]);
   });
 
-  test("and what would open it where guard and unguard stand around it", async () => {
+  test("allows blocked DDL between unguard and guard", async () => {
     const { name, text, resource } = await table("id int primary key, v text");
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -274,7 +274,7 @@ describe("the DDL guard", () => {
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
   });
 
-  test("keeps the names of triggers and schemas, however names are quoted", async () => {
+  test("blocks renaming triggers and schemas, and tolerates quote_all_identifiers", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     const owner = await db.as("admin");
@@ -286,13 +286,13 @@ describe("the DDL guard", () => {
     expect(await openDoors(resource)).toEqual([expect.objectContaining({ kind: "issuer" })]);
   });
 
-  test("runs nothing with a superuser's rights that a member of fenceline_owner can put there", async () => {
+  test("never runs code controlled by fenceline_owner as a superuser", async () => {
     await using fenced = await fencedDatabase(server);
     const { table: orders, resource } = await fenced.guarded(42);
     await fenced.admin.query(`create role planter login in role fenceline_owner;
       create sequence fenceline.caught; alter sequence fenceline.caught owner to fenceline_owner`);
     const member = await server.connect(fenced.name, "planter");
-    // Every function and every table that the role can change tells when a superuser runs it.
+    // Instrument every function and table that the role can modify to record execution by a superuser.
     const planted = stateOf(
       member.query(`set role fenceline_owner;
       create function fenceline.trap() returns boolean immutable language plpgsql as $$ begin
@@ -327,12 +327,12 @@ describe("the DDL guard", () => {
       states.push(await stateOf(fenced.admin.query(command)));
     expect(await caught()).toBeNull();
     expect(states).toEqual(["00000", "00000", "42501", "42501"]);
-    // It would have told.
+    // Confirm that the instrumentation works.
     await stateOf(fenced.admin.query("select fenceline.mark($1)", [resource]));
     expect(await caught()).not.toBeNull();
   });
 
-  test("lets alone a table that has the number of one that was dropped elsewhere", async () => {
+  test("ignores a table that reuses the OID of a dropped guarded table", async () => {
     const { text, resource } = await table();
     const other = await table();
     await db.admin.query(`insert into fenceline.mark (resource) values ('${resource}');
@@ -349,7 +349,7 @@ describe("the DDL guard", () => {
     expect((await openDoors(other.resource)).filter(({ state }) => state === "open")).toEqual([]);
   });
 
-  test("keeps the parts of a partitioned table", async () => {
+  test("protects the partitions of a guarded table", async () => {
     const { name, text, resource } = await table("id int primary key, v text) partition by range (id");
     const part = text.replace(/"$/, '_low"');
     await db.admin.query(
@@ -371,7 +371,7 @@ describe("the DDL guard", () => {
 });
 
 describe("bypasses", () => {
-  test("a table that was declared and is not guarded", async () => {
+  test("reports a declared table that is not guarded", async () => {
     const { name, resource } = await table();
     const other = await table();
     await admin.run(guardTable(other.name, resource));
@@ -392,7 +392,7 @@ describe("bypasses", () => {
     ]);
   });
 
-  test("a part that lies elsewhere", async () => {
+  test("reports a foreign partition", async () => {
     await db.admin.query(`create table shop.far (id int) partition by range (id);
       alter table shop.far owner to owner; select fenceline.guard('shop.far', 'shop/far')`);
     await db.advance("shop/far", 1);
@@ -403,7 +403,7 @@ describe("bypasses", () => {
     expect(await refusal(admin.run(guardTable({ schema: "shop", name: "far" }, "shop/far")))).toBe("42809");
   });
 
-  test("a probe that may not try, and what lets it", async () => {
+  test("reports missing probe privileges with a working fix", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -419,7 +419,7 @@ describe("bypasses", () => {
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
   });
 
-  test("a column that was dropped, and one that came since, are nothing to the probe", async () => {
+  test("the probe works after columns are dropped and added", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -428,7 +428,7 @@ describe("bypasses", () => {
     expect(await openDoors(resource)).toEqual([]);
   });
 
-  test("without an issuer it says what that leaves open", async () => {
+  test("warns when a resource has no issuer", async () => {
     const { name, resource } = await table();
     await admin.run(guardTable(name, resource));
     expect(await openDoors(resource)).toEqual([
@@ -436,7 +436,7 @@ describe("bypasses", () => {
     ]);
   });
 
-  test("a changed function is named, and installing again puts it back", async () => {
+  test("reports a modified function, which a reinstall restores", async () => {
     const { name, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
@@ -485,7 +485,7 @@ describe("roles", () => {
     expect(await may("worker", `select fenceline.enter('${resource}', 42)`)).toBe("00000");
   });
 
-  test("an issuer may not enter, write, or change what is guarded", async () => {
+  test("an issuer may not enter, write or change the guard", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     for (const statement of [
@@ -503,7 +503,7 @@ describe("roles", () => {
     );
   });
 
-  test("a reader may look", async () => {
+  test("a reader has read-only access", async () => {
     const { name, resource } = await table();
     await admin.run(guardTable(name, resource));
     expect(await may("reader", `select fenceline.mark('${resource}')`)).toBe("00000");
@@ -513,7 +513,7 @@ describe("roles", () => {
     expect(await findBypasses(reader, resource)).toContainEqual(expect.objectContaining({ kind: "issuer" }));
   });
 
-  test("an admin guards only what it owns", async () => {
+  test("an admin may guard only its own tables", async () => {
     const { text, resource } = await table();
     await db.admin.query(`alter table ${text} owner to postgres`);
     expect(await may("admin", `select fenceline.guard('${text}', '${resource}')`)).toBe("42501");

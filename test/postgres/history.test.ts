@@ -1,4 +1,4 @@
-/** Who held a resource, as the installation's database keeps it. */
+/** The holder history stored in the installation's database. */
 import { expect, test } from "vitest";
 import type { HistoryEntry } from "../../src/api/history.ts";
 import { readHistory, saveHistory } from "../../src/postgres/statements/history.ts";
@@ -22,7 +22,7 @@ const save = (resource: string, entries: HistoryEntry[]) => db.open().run(saveHi
 const read = async (resource: string, user = "reader") =>
   (await db.open(user).run(readHistory(resource))).map((row) => row.entry);
 
-test("each change is added, and one that arrives late opens nothing again", async () => {
+test("records each change, and a late update does not reopen an ended entry", async () => {
   await save("shop/a", [entry(1)]);
   await save("shop/a", [entry(null), entry(1, ended), entry(2)]);
   await save("shop/a", [entry(1)]);
@@ -31,7 +31,7 @@ test("each change is added, and one that arrives late opens nothing again", asyn
   expect(await read("shop/b")).toEqual([entry(1, { refused: 2 })]);
 });
 
-test("the last 10,000 of a resource are kept", async () => {
+test("keeps the last 10,000 entries per resource", async () => {
   await save("shop/other", [entry(1)]);
   await save(
     "shop/many",
@@ -42,7 +42,7 @@ test("the last 10,000 of a resource are kept", async () => {
   expect(await read("shop/other")).toHaveLength(1);
 });
 
-test("a worker neither reads nor writes it, a reader does not write", async () => {
+test("denies workers all access and readers write access", async () => {
   await expect(read("shop/a", "worker")).rejects.toMatchObject({ sqlstate: "42501" });
   await expect(db.open("worker").run(saveHistory("shop/a", [entry(9)]))).rejects.toMatchObject({
     sqlstate: "42501",

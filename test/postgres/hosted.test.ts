@@ -8,7 +8,7 @@ import { programsOf } from "../harness/postgres-servers/majors.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { fencedDatabase, issuerName, openServer, stateOf } from "../support/postgres/world.ts";
 
-/** The newest: what a member may do is written there for each membership. */
+/** Uses the newest major version, which has per-membership role options. */
 let lab: Lab & AsyncDisposable;
 let server: PostgresServer;
 
@@ -25,7 +25,7 @@ afterAll(async () => {
 
 let databases = 0;
 
-/** A database of `dba`, where some functions are not for users. */
+/** Creates a database owned by `dba` in which the given system functions are restricted. */
 const hosted = async (...kept: string[]) => {
   databases += 1;
   const name = `hosted_${databases}`;
@@ -57,12 +57,12 @@ const wanted = {
   tables: [{ schema: "public", name: "orders" }],
 } as const;
 
-describe("a server that does not show everything", () => {
+describe("a server with restricted system functions", () => {
   test.for([
     ["pg_current_wal_lsn()"],
     ["pg_control_system()"],
     ["pg_current_wal_lsn()", "pg_control_system()"],
-  ])("is told from its copies and from itself after a restart without %s", async (kept) => {
+  ])("detects copies and restarts without %s", async (kept) => {
     const { name, database, admin, write } = await hosted(...kept);
     await migrate(database);
     await guardTables(database, "shop/orders", wanted);
@@ -85,7 +85,7 @@ describe("a server that does not show everything", () => {
     expect(copy.rows).toEqual([{ closed: true }]);
   });
 
-  test("nothing is left where the guard does not work", async () => {
+  test("rolls back the installation if the self-test fails", async () => {
     const { database, admin } = await hosted("pg_postmaster_start_time()");
     await expect(migrate(database)).rejects.toThrow(
       /^\S+: the guard does not work on this server \(SQLSTATE 42501 in a trial: permission denied for function pg_postmaster_start_time\): nothing was changed$/,
@@ -95,7 +95,7 @@ describe("a server that does not show everything", () => {
   });
 });
 
-test("what a member may do decides who is a worker, and who can act as an owner", async () => {
+test("membership options determine which roles are workers and can act as owners", async () => {
   await using db = await fencedDatabase(server);
   const { resource, table } = await db.guarded(42);
   const admin = (text: string) => db.admin.query(text);
@@ -104,11 +104,11 @@ test("what a member may do decides who is a worker, and who can act as an owner"
     (await findBypasses(issuer, resource))
       .filter(({ state }) => state === "open")
       .map(({ door, closeWith }) => ({ door, closeWith }));
-  // Administers both, and is neither.
+  // This role administers both roles but can use neither.
   await admin(`create role keeper login; grant fenceline_worker to keeper with admin true, inherit false, set false;
     grant owner to keeper with admin true, inherit false, set false`);
   expect(await open()).toEqual([]);
-  // Whoever is the owner needs no right to write; who administers it writes as any other.
+  // Owners are not listed as writers, but a role that only administers the owner is.
   await admin(`grant update on ${table} to keeper; create role heir login; grant owner to heir`);
   const [logins] = await issuer.run(tableLogins);
   expect(logins?.writers).toContain("keeper");
@@ -126,7 +126,7 @@ test("what a member may do decides who is a worker, and who can act as an owner"
     expect(await open()).toEqual([]);
     await admin("revoke owner from worker");
   }
-  // Through a group, which others need as it is.
+  // For access through a group, the fix must not change the group's own privileges.
   await admin(`create role team; grant owner to team; grant fenceline_issuer to team with admin true, inherit false, set false;
     grant team to worker`);
   const through = new Set((await open()).map(({ closeWith }) => closeWith));
@@ -135,7 +135,7 @@ test("what a member may do decides who is a worker, and who can act as an owner"
   expect(await open()).toEqual([]);
 });
 
-test("a login that may make neither roles nor a schema is told all that it needs", async () => {
+test("lists all required statements for a role that cannot create roles or schemas", async () => {
   await server.admin((client) => client.query("create role tenant login"));
   await server.admin((client) => client.query("create database let"));
   await server.admin(

@@ -9,7 +9,7 @@ let guarded: Guarded;
 
 const use = (server: PostgresServer): PostgresServer => servers.use(server);
 
-/** One database whose resource stands at 42, with one row written by it. */
+/** Creates a database with a high-water mark of 42 and one write under that token. */
 beforeEach(async () => {
   servers = new AsyncDisposableStack();
   primary = use(await startServer(inject("postgres")));
@@ -22,7 +22,7 @@ beforeEach(async () => {
 
 afterEach(() => servers.disposeAsync());
 
-/** The very first statement of a new connection: enter and write in one. */
+/** Enters and writes in the first statement of a new connection. */
 const write = async (server: PostgresServer, token: number, database = name): Promise<string> => {
   const client = await server.connect(database, "worker");
   try {
@@ -88,7 +88,10 @@ const sequence = (server: PostgresServer) =>
     return { ...state.rows[0], reserved: block.rows[0]?.base };
   }, name);
 
-/** Closed from the first statement on, to workers and issuer, until it is opened by what closed it. */
+/**
+ * Asserts that workers and the issuer are rejected from the first statement until a reopen with the matching closing
+ * ID.
+ */
 const expectClosed = async (server: PostgresServer, database = name) => {
   expect(await write(server, 42, database)).toBe("FNC07");
   expect(await write(server, 43, database)).toBe("FNC07");
@@ -104,14 +107,14 @@ const expectClosed = async (server: PostgresServer, database = name) => {
   expect(await write(server, 43, database)).toBe("00000");
 };
 
-describe("closed from the first statement on", () => {
+describe("closes the boundary from the first statement", () => {
   test("after a restart", async () => {
     await primary.restart();
     await expectClosed(primary);
     expect(await sequence(primary)).toMatchObject({ copied: false, reserved: "64" });
   });
 
-  test("after a crash, with the mark as it was advanced", async () => {
+  test("after a crash, keeping the advanced high-water mark", async () => {
     expect(await advance(primary, 50)).toBe("00000");
     await primary.restart("immediate");
     const closing = await closingOf(primary);
@@ -121,7 +124,7 @@ describe("closed from the first statement on", () => {
     expect(await write(primary, 50)).toBe("00000");
   });
 
-  test("in a cold copy, and where a snapshot of the volume is put back", async () => {
+  test("in a cold copy or a restored volume snapshot", async () => {
     await primary.stop();
     const copy = use(await primary.copy());
     await primary.start();
@@ -131,14 +134,14 @@ describe("closed from the first statement on", () => {
     expect(await write(primary, 42)).toBe("00000");
   });
 
-  test("in a base backup that is started", async () => {
+  test("in a server started from a base backup", async () => {
     const backup = use(await primary.backup(false));
     await backup.start();
     await expectClosed(backup);
     expect(await write(primary, 42)).toBe("00000");
   });
 
-  test("in a standby that is promoted, in the same process", async () => {
+  test("in a standby promoted without a restart", async () => {
     const standby = use(await primary.backup(true));
     await standby.start();
     expect(await write(standby, 42)).toBe("25006");
@@ -148,13 +151,13 @@ describe("closed from the first statement on", () => {
     expect(await sequence(standby)).toEqual({ ceiling: "64", copied: true, reserved: undefined });
   });
 
-  test("in a database made from it, and not in the one it was made from", async () => {
+  test("in a TEMPLATE copy but not in its source", async () => {
     await primary.admin((client) => client.query(`create database twin template ${name}`));
     await expectClosed(primary, "twin");
     expect(await write(primary, 42)).toBe("00000");
   });
 
-  test("where another database takes its name", async () => {
+  test("when another database is renamed to replace it", async () => {
     await primary.admin(async (client) => {
       await client.query(`create database twin template ${name}`);
       await client.query(`alter database ${name} rename to away`);
@@ -165,7 +168,7 @@ describe("closed from the first statement on", () => {
   });
 });
 
-test("a server process that crashed closes nothing and forgets nothing", async () => {
+test("a backend crash keeps the boundary open and the high-water mark intact", async () => {
   const client = await primary.connect(name, "worker");
   await primary.admin((admin) => admin.query("alter role all set synchronous_commit = off"));
   expect(await advance(primary, 50)).toBe("00000");
@@ -176,18 +179,18 @@ test("a server process that crashed closes nothing and forgets nothing", async (
   await client.end().catch(() => undefined);
 });
 
-test("a standby that lags is promoted: what it forgot stays dead", async () => {
+test("stale tokens stay rejected after a lagging standby is promoted", async () => {
   const standby = use(await primary.backup(true));
   await standby.start();
   await standby.stop();
-  // Granted and used while the standby was away.
+  // Grant and use a token while the standby is stopped.
   expect(await advance(primary, 45)).toBe("00000");
   expect(await sequence(primary)).toMatchObject({ reserved: "64" });
   expect(await write(primary, 45)).toBe("00000");
   await primary.stop("immediate");
   await standby.start();
   await standby.promote();
-  // It believes in 42 and has handed out nothing above 64.
+  // The standby still has a high-water mark of 42 and a sequence ceiling of 64.
   expect(await write(standby, 42)).toBe("FNC07");
   expect(await sequence(standby)).toEqual({ ceiling: "64", copied: true, reserved: undefined });
   expect(await reopen(standby, 45, await closingOf(standby))).toBe(true);
@@ -202,7 +205,7 @@ test("a standby that lags is promoted: what it forgot stays dead", async () => {
   expect(await sequence(standby)).toEqual({ ceiling: "65", copied: false, reserved: "65" });
 });
 
-test("restored from a backup: 31 to 41 stay dead", async () => {
+test("stale tokens stay rejected after a restore from an older backup", async () => {
   await primary.admin(
     (client) => client.query("update fenceline.mark set granted = 30, attempt = 'pod:a/30'"),
     name,
@@ -220,7 +223,7 @@ test("restored from a backup: 31 to 41 stay dead", async () => {
   expect(await write(backup, 42)).toBe("00000");
 });
 
-test("a resource without an issuer is not closed: nobody could open it", async () => {
+test("a resource with no issuer to reopen it stays open after a restart", async () => {
   await using db = await fencedDatabase(primary);
   const { table, resource } = await db.guarded();
   const worker = await db.as("worker");
@@ -232,8 +235,8 @@ test("a resource without an issuer is not closed: nobody could open it", async (
   await again.end();
 });
 
-test("nextval as a source comes back after a crash, reserve does not", async () => {
-  // Commits that nobody waits for, as roles are often set, and nobody else who writes the log.
+test("nextval repeats values after a crash, but reserve does not", async () => {
+  // Use asynchronous commit, a common role setting, and keep other processes from flushing the WAL.
   await primary.admin(async (client) => {
     await client.query("alter system set wal_writer_delay = '10s'");
     await client.query("alter system set autovacuum = off");

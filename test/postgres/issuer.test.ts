@@ -18,7 +18,7 @@ const reserve = async (resource: string, count: number, atLeast = 0, from = issu
   (await issuer.query("select * from fenceline.reserve($1, $2, $3, $4)", [resource, count, atLeast, from]))
     .rows;
 
-test("advance is strict: above the mark, or exactly what stands there", async () => {
+test("advance requires a higher token or an exact repeat", async () => {
   const { resource } = await db.guarded();
   expect(await advance(resource, 42)).toBe("00000");
   expect(await advance(resource, 42)).toBe("00000");
@@ -39,13 +39,13 @@ test("advance is strict: above the mark, or exactly what stands there", async ()
   expect(await advance("no/where", 1)).toBe("FNC03");
 });
 
-test("of many advances at once the mark ends at the highest", async () => {
+test("concurrent advances leave the high-water mark at the highest token", async () => {
   const { resource } = await db.guarded(1);
   const issuers = await Promise.all(Array.from({ length: 8 }, () => db.as("issuer")));
   const tokens = Array.from({ length: 40 }, (_, index) => index + 2).toSorted(() => Math.random() - 0.5);
   await Promise.all(
     issuers.map(async (client, index) => {
-      // Of one connection: answers of several may pass one another on their way.
+      // Tracked per connection, because responses on different connections can be reordered.
       let seen = 0n;
       for (const token of tokens.filter((_, place) => place % issuers.length === index)) {
         const state = await stateOf(
@@ -67,7 +67,7 @@ test("of many advances at once the mark ends at the highest", async () => {
   expect(await db.mark(resource)).toMatchObject({ granted: "41" });
 });
 
-test("the boundary refuses by itself, with nobody of the coordinator there", async () => {
+test("the boundary rejects invalid tokens without a coordinator", async () => {
   const { resource, table } = await db.guarded(42);
   const states = [];
   for (const token of [41, 42, 43])
@@ -75,7 +75,7 @@ test("the boundary refuses by itself, with nobody of the coordinator there", asy
   expect(states).toEqual(["FNC01", "00000", "FNC04"]);
 });
 
-test("another cluster is refused until the resource is taken over, and then starts above both", async () => {
+test("rejects another cluster until a takeover, then issues above the high-water mark and the ceiling", async () => {
   const { resource, table } = await db.guarded(42);
   await issuer.query("select fenceline.sequence_open($1, 50, $2)", [resource, issuerName]);
   expect(await advance(resource, 100, "pod:x/1", "cluster-2")).toBe("FNC06");
@@ -109,7 +109,7 @@ test("another cluster is refused until the resource is taken over, and then star
   expect(await transact(worker, { token: 42, resource }, `update ${table} set v = 'old'`)).toBe("FNC01");
 });
 
-test("blocks of many connections share nothing, and a rollback leaves a gap at most", async () => {
+test("concurrent reservations never overlap, and a rollback leaves at most a gap", async () => {
   const resource = "shop/blocks";
   await issuer.query("select fenceline.sequence_open($1, 0, $2)", [resource, issuerName]);
   const clients = await Promise.all(Array.from({ length: 8 }, () => db.as("issuer")));
@@ -141,7 +141,7 @@ test("blocks of many connections share nothing, and a rollback leaves a gap at m
   expect(seen.size).toBe(8 * 30 * 3);
 });
 
-test("reserve at the end of the range gives what is left, then nothing", async () => {
+test("reserve returns the remainder at the end of the range, then nothing", async () => {
   const resource = "shop/edge";
   await issuer.query("select fenceline.sequence_open($1, 9223372036854775805, $2)", [resource, issuerName]);
   expect(await reserve(resource, 64)).toEqual([
@@ -158,7 +158,7 @@ test("reserve at the end of the range gives what is left, then nothing", async (
     expect(await stateOf(reserve(resource, count, atLeast))).toBe("22023");
 });
 
-test("what is answered to an issuer is durable, whatever its role is set to", async () => {
+test("issuer calls force synchronous commit regardless of session settings", async () => {
   const { resource } = await db.guarded(1);
   await issuer.query("select fenceline.sequence_open('shop/durable', 0, $1)", [issuerName]);
   for (const call of [

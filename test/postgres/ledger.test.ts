@@ -47,7 +47,7 @@ for (const [name, make] of [
     };
   });
 
-describe("shared statements", () => {
+describe("batching", () => {
   const claimOf = (resource: string, id: string, at = 7n) => {
     const token = at as Token;
     const effect: Effect<unknown> = {
@@ -58,7 +58,7 @@ describe("shared statements", () => {
     return { resource, name: "charge", id, token, effect, leaseMs: 15_000, keepMs: 60_000 };
   };
 
-  test("who comes while one is on its way goes together, and each hears of its own effect", async () => {
+  test("batches calls that arrive during a statement and returns each its own result", async () => {
     const { resource } = await db.guarded(7);
     let alone = 0;
     let together = 0;
@@ -67,7 +67,7 @@ describe("shared statements", () => {
       query: (...call) => ((alone += 1), shared.query(...call)),
     };
     const ledger = makeSharingLedger(counted, systemClock);
-    // Every third is asked for twice.
+    // Every third ID is claimed twice.
     const ids = Array.from({ length: 12 }, (_, index) => `${index} 'é"\\`).flatMap((id, index) =>
       index % 3 === 0 ? [id, id] : [id],
     );
@@ -93,7 +93,7 @@ describe("shared statements", () => {
     expect(together).toBe(2);
   });
 
-  test("an effect that somebody else holds up holds up no other one", async () => {
+  test("a locked effect does not block other effects", async () => {
     const { resource } = await db.guarded(7);
     const ledger = makeSharingLedger(shared, systemClock);
     const other = await worker.connect();
@@ -112,7 +112,7 @@ describe("shared statements", () => {
     expect(await held).toMatchObject({ id: "held", version: 1n });
   });
 
-  test("a stale token is refused to each of them, and to nobody else", async () => {
+  test("rejects only the calls with a stale token", async () => {
     const { resource } = await db.guarded(7);
     await db.advance(resource, 8);
     const ledger = makeSharingLedger(shared, systemClock);
@@ -125,8 +125,8 @@ describe("shared statements", () => {
   });
 });
 
-/** A session keeps the plans that it made while the table was empty. */
-test("no step of an effect reads the whole table, however long a session lasts", async () => {
+/** A session keeps query plans that it cached while the table was empty. */
+test("effects cause no sequential scans in a long-lived session", async () => {
   await using own = await fencedDatabase(server);
   const { resource } = await own.guarded(7);
   const scans = async (): Promise<{ seq_scan: string; idx_scan: string }> =>

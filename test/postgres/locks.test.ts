@@ -21,7 +21,7 @@ const waits = (pid: number) =>
     )
     .toBe("Lock");
 
-/** Sends an advance, and resolves when it waits. What it becomes is in `state`. */
+/** Starts an advance and resolves once it blocks. `state` resolves to its SQLSTATE. */
 const waitingAdvance = async (
   resource: string,
   token = 43,
@@ -55,12 +55,12 @@ const holding = async (
 const value = async (table: string) =>
   (await db.admin.query(`select v from ${table} where id = 1`)).rows[0].v;
 
-describe("a holder inside its transaction when the mark is to move", () => {
-  test.for(isolationLevels)("commits before the mark moves, at %s", async (isolation) => {
+describe("a holder with an open transaction during an advance", () => {
+  test.for(isolationLevels)("commits before the high-water mark advances, at %s", async (isolation) => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table, isolation);
     const { state } = await waitingAdvance(resource);
-    // It may enter again, in a savepoint too, while others wait for it.
+    // The holder can enter again, including in a savepoint, while the advance waits.
     await holder.query("savepoint a");
     await holder.query("select fenceline.enter($1, 42)", [resource]);
     await holder.query(`update ${table} set v = 'more' where id = 1`);
@@ -70,7 +70,7 @@ describe("a holder inside its transaction when the mark is to move", () => {
     expect(await transact(holder, { token: 42, resource }, `update ${table} set v = 'late'`)).toBe("FNC01");
   });
 
-  test.for(isolationLevels)("is ended by evict, and its COMMIT fails, at %s", async (isolation) => {
+  test.for(isolationLevels)("is terminated by evict and cannot commit, at %s", async (isolation) => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table, isolation);
     const holderPid = await pidOf(holder);
@@ -81,7 +81,7 @@ describe("a holder inside its transaction when the mark is to move", () => {
     expect(await value(table)).toBeNull();
   });
 
-  test("all of them are ended in one call", async () => {
+  test("one evict call terminates all blocking sessions", async () => {
     const { resource, table } = await db.guarded(42);
     const holders = await Promise.all(
       [1, 2, 3].map(async (id) => {
@@ -99,7 +99,7 @@ describe("a holder inside its transaction when the mark is to move", () => {
     expect(await state).toBe("00000");
   });
 
-  test("who came to wait behind the advance is refused when it has passed", async () => {
+  test("a write queued behind the advance is rejected afterwards", async () => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table);
     const { state } = await waitingAdvance(resource);
@@ -112,7 +112,7 @@ describe("a holder inside its transaction when the mark is to move", () => {
     expect(await lateState).toBe("FNC01");
   });
 
-  test("an advance that gives up leaves everything as it was", async () => {
+  test("an advance that times out changes nothing", async () => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table);
     const client = await db.as("issuer");
@@ -126,12 +126,12 @@ describe("a holder inside its transaction when the mark is to move", () => {
 });
 
 describe("evict", () => {
-  test("ends nobody but who blocks a waiting advance of its own login", async () => {
+  test("terminates only sessions that block an advance by the caller's role", async () => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table);
     const holderPid = await pidOf(holder);
     const bystander = await db.as("worker");
-    // Not waiting at all; another login's advance; a session that waits for something else.
+    // Cases: a session that is not waiting, another role's advance, and a session waiting for another lock.
     expect(await evict(await pidOf(bystander))).toEqual([]);
     expect(await evict(holderPid)).toEqual([]);
     const foreign = await waitingAdvance(resource, 43, await db.as("postgres"));
@@ -148,7 +148,7 @@ describe("evict", () => {
     await other.query("rollback");
   });
 
-  test("does not end who holds up something else that the issuer's transaction does", async () => {
+  test("ignores a session that blocks an unrelated statement of the issuer", async () => {
     const { resource } = await db.guarded(42);
     const innocent = await db.as("reader");
     await innocent.query("begin; select pg_advisory_xact_lock(77)");
@@ -164,7 +164,7 @@ describe("evict", () => {
     await client.query("rollback");
   });
 
-  test("does not end another advance that waits for the same holder", async () => {
+  test("does not terminate another advance that waits for the same holder", async () => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table);
     const holderPid = await pidOf(holder);
@@ -174,7 +174,7 @@ describe("evict", () => {
     expect([await first.state, await second.state]).toEqual(["00000", "00000"]);
   });
 
-  test("ends a stranger who holds the gate", async () => {
+  test("terminates a non-worker session that holds the gate", async () => {
     const { resource } = await db.guarded(42);
     const stranger = await db.as("reader");
     await stranger.query("begin");
@@ -184,7 +184,7 @@ describe("evict", () => {
     expect(await state).toBe("00000");
   });
 
-  test("names a superuser's session, which it may not end", async () => {
+  test("reports a superuser session that it cannot terminate", async () => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table, "read committed", "postgres");
     const { pid, state } = await waitingAdvance(resource);
@@ -193,7 +193,7 @@ describe("evict", () => {
     expect(await state).toBe("00000");
   });
 
-  test("names a prepared transaction, which has no session", async () => {
+  test("reports a prepared transaction, which has no session", async () => {
     const { resource, table } = await db.guarded(42);
     const holder = await holding(resource, table);
     await holder.query("prepare transaction 'forgotten'");
@@ -226,7 +226,7 @@ describe("a snapshot that is older than the advance", () => {
   ] as const)("at %s, token %i: %s", async ([isolation, token, state]) => {
     const { resource, table } = await db.guarded(42);
     expect(await older(isolation, resource, token)).toBe(state);
-    // 40001 is answered by a new transaction, and that one says what is true.
+    // After 40001, a new transaction gets the definitive result.
     const again = await db.as("worker");
     expect(await transact(again, { token, resource }, `update ${table} set v = 'x'`)).toBe(
       token === 42 ? "FNC01" : "00000",
@@ -234,7 +234,7 @@ describe("a snapshot that is older than the advance", () => {
   });
 });
 
-test("two resources in opposite order, both advanced: nobody stays stuck, nothing late gets in", async () => {
+test("entering two advancing resources in opposite order neither hangs nor admits a stale write", async () => {
   const a = await db.guarded(42);
   const b = await db.guarded(42);
   const [one, two] = [await db.as("worker"), await db.as("worker")];

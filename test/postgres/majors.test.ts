@@ -10,7 +10,7 @@ import { printedRepair } from "../support/postgres/repair.ts";
 import { issuerName, openServer, stateOf } from "../support/postgres/world.ts";
 import { cli } from "../unit/cli/in-process.ts";
 
-/** Who people are on a server. None but the first is a superuser, and none is asked for one. */
+/** The kinds of role that install the guard. Only the first is a superuser. */
 const people = [
   "superuser",
   "owner with CREATEROLE",
@@ -84,14 +84,14 @@ const install = (world: World, login: string, table: string) =>
 const write = (table: string, token?: number): string =>
   `update ${table} set state = 'paid'${token === undefined ? "" : ` where (select fenceline.enter('shop/${table}', ${token}))`}`;
 
-/** As a controller does that finds it closed, or nobody's yet. */
+/** Reopens a closed or unissued resource as the controller would. */
 const open = (table: string): string => `select fenceline.reopen(k.resource, 42, 'pod:a/42',
     case when k.issuer is not null then m.closing end, '${issuerName}')
   from fenceline.mark k, fenceline.mark(k.resource) m where k.resource = 'shop/${table}'`;
 
 const allow = "grant fenceline_worker to app; grant fenceline_issuer to fence";
 
-/** Refuses what it must, and nothing else; and the program finds it so. */
+/** Asserts that only the current token is accepted and that verify passes. */
 const expectGuarded = async (world: World, login: string, table: string): Promise<void> => {
   expect(await world.as("fence", open(table))).toBe("00000");
   expect(await world.as("app", write(table))).toBe("FNC02");
@@ -104,7 +104,7 @@ const expectGuarded = async (world: World, login: string, table: string): Promis
   expect([verified.code, verified.stderr]).toEqual([0, ""]);
 };
 
-/** Nothing is left of the guard, and the rows are there. */
+/** Removes the guard and asserts that none of it remains and that the rows are intact. */
 const expectRemoved = async (world: World, login: string, tables: readonly string[]): Promise<void> => {
   expect(await world.guard(login, "remove", "--all")).toMatchObject({ code: 0, stderr: "" });
   for (const table of tables) {
@@ -134,7 +134,7 @@ const byPerson = async (major: Major, place: Ground, person: Person): Promise<st
     seen = "installed, after an administrator ran what was printed";
   }
   expect(await install(world, login, "orders")).toMatchObject({ code: 0, stderr: "" });
-  // Before 16 nobody can be let grant a role without being a member of it.
+  // Before PostgreSQL 16, ADMIN OPTION on a role cannot be separated from its privileges.
   const granting = person === "owner without CREATEROLE" && major < 16 ? "postgres" : login;
   expect(await world.as(granting, allow)).toBe("00000");
   await expectGuarded(world, login, "orders");
@@ -144,7 +144,7 @@ const byPerson = async (major: Major, place: Ground, person: Person): Promise<st
   return seen;
 };
 
-/** With the schema a superuser keeps the marks; the tables are their owner's. */
+/** An owner can unguard its tables while the superuser keeps the schema and the high-water marks. */
 const byOwner = async (place: Ground, change: string): Promise<string> => {
   const world = await worldOf(
     place,
@@ -169,7 +169,7 @@ const dropRoles = `do $$ declare name text; begin
     execute format('drop role %I', name);
   end loop; end $$`;
 
-/** Where restored databases come from: a server of 15, older than most that they go to. */
+/** Creates the restore source on PostgreSQL 15, which is older than most targets. */
 const sourceOf = async (ground: Ground, from: Restore["from"]): Promise<World> => {
   const login = from === "guarded by an owner" ? "dba" : "postgres";
   const world = await worldOf(
@@ -186,7 +186,7 @@ const sourceOf = async (ground: Ground, from: Restore["from"]): Promise<World> =
   return world;
 };
 
-/** In a copy of the database: does what `verify` prints, as it is printed, and as who restored it. */
+/** Runs the fixes that `verify` prints, verbatim and as the restoring role, in a copy of the database. */
 const expectPrintedRepair = async (world: World, login: string, tables: readonly string[]): Promise<void> => {
   const owned = (database: string) => `alter database ${database} owner to ${login}`;
   const copy = await worldOf(world, owned, world.database);
@@ -210,7 +210,7 @@ const byRestore = async (
   if (beside) expect(await world.guard(by, "install")).toMatchObject({ code: 0 });
   await run(source, world, by);
   const arrived = alone ? (["orders"] as const) : resources;
-  // What is not guarded is nobody's business.
+  // Unguarded tables must be unaffected.
   if (!alone)
     expect(await world.as(by, "alter table notes add column more int; drop table notes")).toBe("00000");
   expect(
@@ -223,7 +223,7 @@ const byRestore = async (
   const states: number[] = [];
   for (const table of arrived)
     states.push((await world.guard(by, "verify", "--table", table, "--resource", `shop/${table}`)).code);
-  // An old token is refused, or everybody can see that the table is open.
+  // Either stale tokens are rejected, or verify reports the table as open.
   if (needs === "nothing") expect(states).toEqual(arrived.map(() => 0));
   else {
     expect(states).toEqual(arrived.map(() => 1));
@@ -232,11 +232,11 @@ const byRestore = async (
     expect(await world.guard(by, "install", ...named)).toMatchObject({ code: 0, stderr: "" });
     expect(await world.guard(by, "verify")).toMatchObject({ code: 0, stderr: "" });
   }
-  // Dumps without rights leave out those of the application too.
+  // Dumps without privileges also omit the application's grants.
   await world.admin(
     `${allow}; ${arrived.map((table) => `grant select, insert, update, delete on ${table} to app`).join(";")}`,
   );
-  // Before any controller came: what was granted where it came from is not believed here, if anything tells of it.
+  // Until a controller reopens it, a detectably restored database rejects tokens granted for the source.
   if (!alone || beside)
     for (const table of arrived) expect(await world.as("app", write(table, 41))).toBe("FNC07");
   for (const table of arrived) await expectGuarded(world, by, table);
@@ -253,7 +253,7 @@ interface Cell {
   run: (ground: Ground, from: ReadonlyMap<string, Place>) => Promise<string>;
 }
 
-/** What lets an owner remove what a superuser installed. */
+/** Changes that let a table owner remove a guard that a superuser installed. */
 const removals = {
   "superuser installs it, owner with fenceline_admin removes it": "grant fenceline_admin to shop",
   "superuser installs it, owner removes what is left of it": `drop event trigger fenceline_ddl;
@@ -285,7 +285,7 @@ const cells: readonly Cell[] = majors.flatMap((major) => [
 ]);
 
 const stack = new AsyncDisposableStack();
-/** Roles belong to all of a server: on each of them one thing happens after the other. */
+/** Roles are server-wide, so cases run sequentially on each server. */
 const ran = new Map<Cell, Promise<string>>();
 
 const startGround = async (major: Major): Promise<Ground> => {
@@ -311,7 +311,7 @@ beforeAll(async () => {
       before = run.catch(() => undefined);
     }
   }
-  // The first run on a machine fetches the servers.
+  // The first run on a machine downloads the servers.
 }, 600_000);
 
 afterAll(async () => {

@@ -20,7 +20,7 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-test("100 clients on 5 connections: no token of one serves another", async () => {
+test("tokens do not leak between 100 clients that share 5 connections", async () => {
   const { table, resource } = await db.guarded(42);
   const name = (
     await db.admin.query("select 'fenceline.c' || id as name from fenceline.mark where resource = $1", [
@@ -37,7 +37,7 @@ test("100 clients on 5 connections: no token of one serves another", async () =>
         const undo = `delete from ${table} where id = ${1000 + index}`;
         if (index % 2 === 0)
           seen.push(await transact(client, { token: 42, resource }, write, "select 1", undo));
-        // Leaves its own invention behind on the server's connection, for whoever comes next.
+        // Try to leave a forged claim on the server connection for the next client.
         else seen.push(await stateOf(client.query(`set session ${name} = '${forged}'; ${write}`)));
       }
       return seen;
@@ -54,7 +54,7 @@ test("100 clients on 5 connections: no token of one serves another", async () =>
   expect(rows).toEqual([{ servers: 5, locks: 0 }]);
 });
 
-test("the issuer's way in works through it, and one client's end frees what it held", async () => {
+test("advance works through PgBouncer, and a disconnect releases the client's locks", async () => {
   const { table, resource } = await db.guarded(41);
   const worker = await db.as("worker", bouncer.port);
   await worker.query("begin");

@@ -4,7 +4,7 @@ import type { Client } from "pg";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { type FencedDatabase, fencedDatabase, stateOf } from "../support/postgres/world.ts";
 
-/** The SQL of docs/guides/sql-recipes.md, by the name that its first line gives it. */
+/** The SQL blocks of docs/guides/sql-recipes.md, keyed by the comment on their first line. */
 const recipes = new Map(
   [
     ...readFileSync(new URL("../../docs/guides/sql-recipes.md", import.meta.url), "utf8").matchAll(
@@ -50,7 +50,7 @@ const ascending = (a: number, b: number): number => a - b;
 
 let accounts = 0;
 
-describe("the mode PerRow", () => {
+describe("PerRow mode", () => {
   const account = async (token?: number) => {
     accounts += 1;
     if (token !== undefined)
@@ -65,14 +65,14 @@ describe("the mode PerRow", () => {
       )
     ).rows;
 
-  test("the conditional UPDATE: an older token changes no row", async () => {
+  test("the conditional UPDATE changes no row with a stale token", async () => {
     const id = await account(41);
     expect((await run("row: update", [100, 42, id])).count).toBe(1);
     expect((await run("row: update", [999, 41, id])).count).toBe(0);
     expect(await balance(id)).toEqual([{ balance: 100, last_fencing_token: "42" }]);
   });
 
-  test("one write per row and token", async () => {
+  test("allows one write per row and token", async () => {
     const id = await account(41);
     const counts = await Promise.all(
       clients.map((client, index) => run("row: update", [index, 42, id], client)),
@@ -81,7 +81,7 @@ describe("the mode PerRow", () => {
     expect(counts.filter(({ count }) => count === 0)).toHaveLength(clients.length - 1);
   });
 
-  test("the first row: whoever inserts it with the higher token wins", async () => {
+  test("the highest token wins the first insert", async () => {
     const id = await account();
     expect((await run("row: first", [id, 10, 41])).count).toBe(1);
     expect((await run("row: first", [id, 20, 42])).count).toBe(1);
@@ -89,7 +89,7 @@ describe("the mode PerRow", () => {
     expect(await balance(id)).toEqual([{ balance: 20, last_fencing_token: "42" }]);
   });
 
-  test("with its trigger a stale write is FNC01, and a row that is not there is no row", async () => {
+  test("the trigger distinguishes a stale write (FNC01) from a missing row", async () => {
     const id = await account(42);
     const plain =
       "update shop.account_projection set balance = $1, last_fencing_token = $2 where account_id = $3";
@@ -109,13 +109,13 @@ describe("the mode PerRow", () => {
   });
 });
 
-test("append-only log: tokens never fall along it, whoever writes at once", async () => {
+test("tokens in the append-only log never decrease under concurrent writes", async () => {
   const accepted: number[] = [];
   await Promise.all(
     clients.map(async (client, index) => {
       for (let round = 0; round < 60; round += 1) {
         const token = 1 + Math.floor(round / 6) + (index % 3);
-        // 23505: another one was first at this place. The next try sees it.
+        // 23505 means that another writer took this position first. The next append sees its row.
         const appended = await run("log: append", [token, `${index}/${round}`], client).catch(
           async (error: unknown) => {
             if ((await stateOf(Promise.reject(error))) !== "23505") throw error;
@@ -139,7 +139,7 @@ describe("a queue", () => {
   const state = async (id: number) =>
     (await db.admin.query("select state, token::int, result from shop.job where id = $1", [id])).rows[0];
 
-  test("token and state move together, and the old owner's result is refused", async () => {
+  test("updates token and state atomically and rejects the previous holder's result", async () => {
     const id = await job();
     expect((await run("queue: take", [id, 41])).count).toBe(1);
     expect((await run("queue: take", [id, 41])).count).toBe(0);
@@ -152,7 +152,7 @@ describe("a queue", () => {
     expect(await state(id)).toEqual({ state: "done", token: 42, result: "new" });
   });
 
-  test("of many that take and finish at once one result stays, of the highest that took it", async () => {
+  test("keeps only the result of the highest token that took the job under concurrency", async () => {
     const id = await job();
     const took = await Promise.all(
       clients.map(async (client, index) => {

@@ -9,7 +9,7 @@ const released = readFileSync(path.join(import.meta.dirname, "../released/sql.tx
   .trim()
   .split("\n");
 
-test("what logins could call and read in a released schema, they still can", async () => {
+test("keeps every function and privilege of the released schemas", async () => {
   await using server = await startServer(inject("postgres"));
   await using database = await fencedDatabase(server);
   const today = await sqlInventory(database.admin);

@@ -23,7 +23,7 @@ const next = {
   applied: "false",
 };
 
-test("several that start at once install it once", async () => {
+test("concurrent installers apply each migration once", async () => {
   await server.admin((client) => client.query("create database fresh"));
   const installers = Array.from({ length: 6 }, () => openServer(server, "postgres", "fresh"));
   const applied = await Promise.all(installers.map((installer) => migrate(installer)));
@@ -31,7 +31,7 @@ test("several that start at once install it once", async () => {
   await Promise.all(installers.map((installer) => installer.end()));
 });
 
-test("an upgrade is all or nothing", async () => {
+test("an upgrade is atomic", async () => {
   await using db = await fencedDatabase(server);
   const database = db.open("postgres");
   const broken = { ...next, statements: [...next.statements, "select 1 / 0"] };
@@ -40,7 +40,7 @@ test("an upgrade is all or nothing", async () => {
   expect(await migrate(database, [...migrations, next])).toEqual([]);
 });
 
-test("a newer breaking schema is refused, a newer one that breaks nothing is not", async () => {
+test("rejects a newer schema only if it has a breaking migration", async () => {
   await using db = await fencedDatabase(server);
   const database = db.open("postgres");
   await migrate(database, [...migrations, { ...next, breaking: false }]);
@@ -56,7 +56,7 @@ test("a newer breaking schema is refused, a newer one that breaks nothing is not
   await expect(unknown).rejects.toThrow(`at version ${version}, which this program does not know`);
 });
 
-test("a version that is not the one of this program is refused", async () => {
+test("rejects a schema version with a different checksum", async () => {
   await using db = await fencedDatabase(server);
   const database = db.open("postgres");
   await migrate(database, [...migrations, next]);
@@ -64,7 +64,7 @@ test("a version that is not the one of this program is refused", async () => {
   await expect(migrate(database, other)).rejects.toThrow(/version \d+ .* is not the one of this program/);
 });
 
-test("removed, nothing of it is left, and the tables write as before", async () => {
+test("removal leaves no guard objects and makes tables writable", async () => {
   await using db = await fencedDatabase(server);
   const { table } = await db.guarded(41);
   const database = db.open("postgres");
@@ -77,7 +77,7 @@ test("removed, nothing of it is left, and the tables write as before", async () 
   await db.admin.query(`update ${table} set v = 'free'`);
 });
 
-test("what is shown to people installs the same", async () => {
+test("the printed SQL installs the same schema", async () => {
   await server.admin((client) => client.query("create database shown"));
   await server.admin((client) => client.query(`begin;${installation().join(";\n")};commit`), "shown");
   const database = openServer(server, "postgres", "shown");
@@ -85,7 +85,7 @@ test("what is shown to people installs the same", async () => {
   await database.end();
 });
 
-test("a schema of that name that somebody else owns is not built in", async () => {
+test("does not install into a fenceline schema owned by another role", async () => {
   await server.admin(async (client) => {
     await client.query("create role squatter");
     await client.query("create database squatted");
@@ -96,7 +96,7 @@ test("a schema of that name that somebody else owns is not built in", async () =
   await database.end();
 });
 
-test("a login with CREATEROLE installs it where no superuser is at hand", async () => {
+test("a role with CREATEROLE can install without a superuser", async () => {
   await using fresh = await startServer(inject("postgres"));
   await fresh.admin((client) =>
     client.query("create role installer login createrole; create role app login"),

@@ -63,11 +63,11 @@ describe("a server that fails between and within statements", () => {
   type Block = Extract<Reservation, { outcome: "reserved" }>;
   const given = (all: readonly Reservation[]) =>
     all.filter((one): one is Block => one.outcome === "reserved");
-  /** In the order in which they were answered: each above all before it, whatever was lost between. */
+  /** Whether each range lies above all earlier ones in response order. Gaps are allowed. */
   const inOrder = (blocks: readonly Block[]) =>
     blocks.every(({ base }, index) => index === 0 || base >= (blocks[index - 1]?.ceiling ?? base));
 
-  test("connections cut at any moment, also during COMMIT: a gap at most", async () => {
+  test("a dropped connection, even during COMMIT, leaves at most a gap", async () => {
     await using proxy = await startTcpProxy({ target: { host: "127.0.0.1", port: server.port } });
     const url = new URL(server.url("issuer", db.name));
     url.port = String(proxy.port);
@@ -84,7 +84,7 @@ describe("a server that fails between and within statements", () => {
     };
     const blocks: Reservation[] = [];
     for (let round = 0; round < 30; round += 1) {
-      // The answer is lost, the request is lost, or both go through.
+      // Lose the response, the request, or neither.
       const way = (["down", "up", undefined] as const)[round % 3];
       const hole = way === undefined ? undefined : proxy.halfOpen(way);
       const asked = store.reserve("shop/cut", 3n, noToken);
@@ -101,7 +101,7 @@ describe("a server that fails between and within statements", () => {
     await cut.end();
   });
 
-  test("a crash of the server between statements takes nothing back", async () => {
+  test("a server crash between statements loses no reservation", async () => {
     const own = await startServer(inject("postgres"), { durable: true });
     const there = await fencedDatabase(own);
     const parsed = parseDatabaseUrl(own.url("issuer", there.name));

@@ -20,7 +20,7 @@ const sharedGate = [/pg_catalog\.pg_advisory_xact_lock_shared\([^)]+\)/, "true"]
 const slowGate = [/perform pg_advisory_xact_lock_shared\([^)]+\)\);/, ""] as const;
 const ownGate = [/perform pg_advisory_xact_lock\(\d+, hashtext\(\$1\)\);/, ""] as const;
 
-describe("once an advance has returned, nothing lower appears any more", () => {
+describe("no lower token commits after an advance returns", () => {
   test.for(isolationLevels)("at %s", { timeout }, async (isolation) => {
     await using db = await fencedDatabase(server);
     const result = await stress(db, await stressed(db), { isolation, forMs });
@@ -30,7 +30,7 @@ describe("once an advance has returned, nothing lower appears any more", () => {
     expect(result.commits).toBeGreaterThan(0);
   });
 
-  test("also where an administrator moves the mark with an UPDATE", { timeout }, async () => {
+  test("when an administrator raises the high-water mark with UPDATE", { timeout }, async () => {
     await using db = await fencedDatabase(server);
     const options = { isolation: "repeatable read", forMs, byHand: true, writers: 3 } as const;
     expect(await stress(db, await stressed(db), options)).toMatchObject({ violations: 0 });
@@ -49,7 +49,7 @@ describe("the same harness finds a stale write without", () => {
     expect(await stress(db, guarded, { ...search, isolation: "read committed" })).toMatchObject(found);
   });
 
-  test("every lock: the mark is merely read", { timeout: 120_000 }, async () => {
+  test("any lock on the high-water mark", { timeout: 120_000 }, async () => {
     await using db = await fencedDatabase(server);
     const guarded = await stressed(db);
     await without(db, {
@@ -73,7 +73,7 @@ describe("the same harness finds a stale write without", () => {
     expect(await stress(db, guarded, { ...search, isolation: "serializable" })).toMatchObject(found);
   });
 
-  test("FOR SHARE, for the weaker FOR KEY SHARE", { timeout: 120_000 }, async () => {
+  test("FOR SHARE, using FOR KEY SHARE instead", { timeout: 120_000 }, async () => {
     await using db = await fencedDatabase(server);
     const guarded = await stressed(db);
     const weaker = [/ for share/, " for key share"] as const;
@@ -83,8 +83,8 @@ describe("the same harness finds a stale write without", () => {
   });
 });
 
-describe("a living holder of the past does not hold an advance up", () => {
-  /** How often two connections of it can take turns, so that one is always inside, after an advance began to wait. */
+describe("an active previous holder cannot starve an advance", () => {
+  /** Counts the overlapping transactions that two connections can start after an advance begins to wait. */
   const turns = async (db: FencedDatabase, most: number): Promise<number> => {
     const { resource } = await db.guarded(9);
     let [inside, next] = [await db.as("worker"), await db.as("worker")];
@@ -114,12 +114,12 @@ describe("a living holder of the past does not hold an advance up", () => {
     return taken;
   };
 
-  test("who enters after the advance began waits for it", async () => {
+  test("a transaction that enters after the advance starts waits for it", async () => {
     await using db = await fencedDatabase(server);
     expect(await turns(db, 20)).toBe(0);
   });
 
-  test("row lock only: the same holder goes on and on", async () => {
+  test("without the gate, the holder can delay the advance indefinitely", async () => {
     await using db = await fencedDatabase(server);
     await without(db, {
       enter: [sharedGate],

@@ -19,7 +19,7 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-test("version 1 is in people's databases, and what is there never changes", () => {
+test("the checksum of released schema version 1 never changes", () => {
   const [first] = migrations;
   expect(
     createHash("sha256")
@@ -35,7 +35,7 @@ const everything = [
   "select * from fenceline.takeover order by resource",
   "select relid, name, resource from fenceline.guarded order by relid",
   "select k.resource, m.*, r.* from fenceline.mark k, fenceline.mark(k.resource) m, fenceline.refusals(k.resource) r order by 1",
-  // Programs of that time call these, with these names, and the roles may.
+  // Older releases depend on these signatures and privileges.
   `select p.proname, pg_get_function_arguments(p.oid), pg_get_function_result(p.oid), has_function_privilege('fenceline_worker', p.oid, 'EXECUTE'),
       has_function_privilege('fenceline_issuer', p.oid, 'EXECUTE'), has_function_privilege('fenceline_admin', p.oid, 'EXECUTE')
     from pg_proc p where p.pronamespace = 'fenceline'::regnamespace 
@@ -43,7 +43,7 @@ const everything = [
         'save_checkpoint', 'read_checkpoint', 'checkpoints', 'save_history', 'history', 'take_decisions') order by 1`,
 ] as const;
 
-test("a database of version 1 is whole after the upgrade, and works before it", async () => {
+test("a version 1 database works before the upgrade and is intact after it", async () => {
   await using db = await fencedDatabase(server, migrations.slice(0, 1));
   const { admin } = db;
   const held = await db.guarded(42);
@@ -73,7 +73,7 @@ test("a database of version 1 is whole after the upgrade, and works before it", 
     await expect(newer()).rejects.toThrow(/missing in this database, or older: run fenceline guard install/);
   const before = await look();
   const issuer = db.open();
-  // This program looks after it as it is.
+  // The current release verifies the old schema without upgrading it.
   expect(await findBypasses(issuer, held.resource)).toContainEqual(
     expect.objectContaining({ kind: "version", state: "warning" }),
   );
@@ -87,7 +87,7 @@ test("a database of version 1 is whole after the upgrade, and works before it", 
         ({ state, kind }) => state === "open" || kind === "version",
       ),
     ).toEqual([]);
-  // Sessions that were open all the while.
+  // These sessions stayed open during the upgrade.
   expect(await transact(worker, { token: 42, resource: held.resource }, update(held))).toBe("00000");
   expect(await transact(worker, { token: 41, resource: held.resource }, update(held))).toBe("FNC01");
   expect(await transact(worker, { token: 7, resource: once.resource }, update(once))).toBe("FNC08");
@@ -102,11 +102,11 @@ test("a database of version 1 is whole after the upgrade, and works before it", 
   expect(reserved.rows).toEqual([{ base: "64" }]);
 });
 
-test("what a superuser installed is upgraded by one", async () => {
+test("only a superuser can upgrade a guard that a superuser installed", async () => {
   await using db = await fencedDatabase(server, migrations.slice(0, 1));
   await db.admin.query("create role dba login createrole; grant fenceline_owner, fenceline_admin to dba");
   const owner = openServer(server, "dba", db.name);
-  // It works as it is, and whoever owns a table can go on.
+  // The old version still works, so the owner's install succeeds without changes.
   expect(await migrate(owner)).toEqual([]);
   const { resource } = await db.guarded(42);
   const kinds = async () => (await findBypasses(db.open(), resource)).map(({ kind }) => kind);
@@ -121,7 +121,7 @@ test("what a superuser installed is upgraded by one", async () => {
   await owner.end();
 });
 
-test("a copy that version 1 made, whose numbers are of other tables, can be freed at once", async () => {
+test("removes the guard from a restored version 1 dump with outdated OIDs", async () => {
   await using db = await fencedDatabase(server, migrations.slice(0, 1));
   await db.guarded(42);
   const { table } = await db.guarded(42);

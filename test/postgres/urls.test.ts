@@ -1,4 +1,4 @@
-/** What `psql` does with a connection string, and what the command line does: each row is asked of both. */
+/** Compares how psql and the CLI handle the same connection strings. */
 import { execFile, execFileSync } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ import { serverPrograms } from "../harness/postgres-servers/installed.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { cli } from "../unit/cli/in-process.ts";
 
-/** `secured` speaks TLS, `plain` does not; both listen in `folder` too. */
+/** `secured` supports TLS and `plain` does not. Both also listen on a Unix socket. */
 let secured: PostgresServer;
 let plain: PostgresServer;
 let folder: string;
@@ -94,7 +94,7 @@ afterAll(async () => {
   await plain[Symbol.asyncDispose]();
 });
 
-/** Who is connected with what, by which way. */
+/** Reports the session's role, database, transport and statement timeout. */
 const question = `select concat_ws(' ', current_user, current_database(), coalesce(inet_server_port()::text, 'socket'),
   (select case when ssl then 'tls' else 'plain' end from pg_stat_ssl where pid = pg_backend_pid()),
   current_setting('statement_timeout')) as answer`;
@@ -119,7 +119,7 @@ const psqlSays = (url: string, env: Variables): Promise<string> =>
   });
 
 const weSay = async (url: string, env: Variables): Promise<string> => {
-  // The driver looks at the environment, too.
+  // The driver also reads the environment.
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
   try {
     const parsed = parseDatabaseUrl(url, undefined, env);
@@ -143,7 +143,7 @@ const [onSecured, onPlain] = [
 ];
 const keeper = "keeper:a%3Ab%25%5C%20%2F%3F%23%40";
 
-/** URL, and variables. */
+/** Each case has a URL and optional environment variables. */
 const rows: readonly [url: string, env?: Variables][] = [
   [onPlain],
   [onSecured],
@@ -205,14 +205,14 @@ const rows: readonly [url: string, env?: Variables][] = [
   ["postgres://postgres@127.0.0.1:1,localhost:SECURED/postgres?target_session_attrs=primary&sslmode=require"],
   ["host=127.0.0.1,127.0.0.1 port=1,PLAIN user=postgres dbname=shop"],
   ["host=127.0.0.1,127.0.0.1 port=1,2,3 user=postgres dbname=shop"],
-  // A server that refuses the login ends the search.
+  // A rejected login stops the search for another host.
   ["postgres://keeper:wrong@127.0.0.1:PLAIN,ENCODED:PLAIN/shop", { HOME: "FOLDER/keeping" }],
   ["postgres://nobody@127.0.0.1:PLAIN,127.0.0.1:SECURED/shop"],
   [`${onPlain}?sslmod=require`],
   ["postgres://postgres@127.0.0.1:PLAIN/a%zz"],
 ];
 
-describe("as psql", () => {
+describe("matches psql", () => {
   test.for(rows)("%s %o", async ([url, env = {}]) => {
     const variables = Object.fromEntries(
       Object.entries({ HOME: "FOLDER", ...env }).map(([name, value]) => [name, filled(value)]),
@@ -227,11 +227,11 @@ describe("fenceline guard", () => {
     cli(["guard", "install", ...args], { env: { HOME: folder, ...env } });
   const done = { code: 0, stderr: "", stdout: expect.stringMatching(/the schema fenceline is (at|up)/) };
 
-  test("takes a server without TLS on loopback, as psql does", async () => {
+  test("accepts a loopback server without TLS, as psql does", async () => {
     expect(await install({ FENCELINE_DATABASE_URL: filled(onPlain) })).toMatchObject(done);
   });
 
-  test("takes what names a database for psql, where no URL is given", async () => {
+  test("uses the PG* environment variables when no URL is given", async () => {
     const env = { PGHOST: folder, PGPORT: String(plain.port), PGUSER: "postgres", PGDATABASE: "shop" };
     expect(await install(env)).toMatchObject(done);
     for (const none of [{}, { FENCELINE_DATABASE_URL: "" }])
@@ -241,7 +241,7 @@ describe("fenceline guard", () => {
       });
   });
 
-  test("an empty file is no database, though psql has one for an empty text", async () => {
+  test("rejects an empty URL file instead of using psql's default database", async () => {
     const file = write("empty.url", "\n");
     const { code, stderr } = await install({ PGHOST: folder }, "--database-url-file", file);
     expect([code, stderr]).toEqual([
@@ -250,18 +250,18 @@ describe("fenceline guard", () => {
     ]);
   });
 
-  test("a socket that is not there is named as such", async () => {
+  test("reports a missing socket", async () => {
     const { stderr } = await install({ PGHOST: folder, PGPORT: "1" });
     expect(stderr).toMatch(/^fenceline: \S+: the socket does not exist \(ENOENT\)\n$/);
   });
 
-  test("takes a file as Windows saves it", async () => {
+  test("accepts a UTF-16 file with a byte-order mark and CRLF", async () => {
     const file = join(folder, "url.txt");
     writeFileSync(file, `\uFEFF${filled(onPlain)}\r\n`, "utf16le");
     expect(await install({}, "--database-url-file", file)).toMatchObject(done);
   });
 
-  test("a CA that is given is what the server has to prove itself by", async () => {
+  test("verifies the server against --ca-file", async () => {
     const secure = { FENCELINE_DATABASE_URL: filled(onSecured) };
     expect(await install(secure, "--ca-file", join(folder, "ca.crt"))).toMatchObject(done);
     expect(await install(secure, "--ca-file", join(folder, "other.crt"))).toMatchObject({
@@ -270,7 +270,7 @@ describe("fenceline guard", () => {
     });
   });
 
-  test("channel_binding=require is kept by proof of the name", async () => {
+  test("channel_binding=require enforces host name verification", async () => {
     const url = filled(`${onSecured}?sslmode=require&channel_binding=require`);
     expect(await install({ FENCELINE_DATABASE_URL: url })).toMatchObject({ code: 6 });
     expect(await install({ FENCELINE_DATABASE_URL: `${url}&sslrootcert=${folder}/ca.crt` })).toMatchObject(
@@ -278,14 +278,14 @@ describe("fenceline guard", () => {
     );
   });
 
-  test("a password that is wanted and not given is named", async () => {
+  test("reports a missing password", async () => {
     const url = filled("postgres://keeper@127.0.0.1:PLAIN/shop");
     const { code, stderr } = await install({ FENCELINE_DATABASE_URL: url });
     expect(code).toBe(1);
     expect(stderr).toMatch(/^fenceline: \S+: it asks for a password, and none is given[^\n]*\n$/);
   });
 
-  test("a standby is named as such", async () => {
+  test("reports a standby, or skips it if the primary is listed", async () => {
     const standby = await secured.backup(true);
     await standby.start();
     const url = `postgres://postgres@127.0.0.1:${standby.port}/postgres`;

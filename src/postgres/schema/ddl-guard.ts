@@ -4,7 +4,7 @@ const ddlGuardNames = ["fenceline_ddl", "fenceline_drop", "fenceline_rewrite"] a
 
 export const createDdlGuard = sqlFile("schema/ddlguard");
 
-/** Body of its function, which is compared with what is installed. */
+/** Compared with the installed function, so any edit makes existing databases report a missing DDL guard. */
 export const ddlGuardBody = createDdlGuard.split("$fn$")[1] ?? "";
 
 export const dropDdlGuard = ddlGuardNames.map((name) => `drop event trigger if exists ${name}`).join(";");

@@ -7,12 +7,12 @@ export interface OwnFunction {
   name: string;
   body: string;
   definer: boolean;
-  /** With a search_path of its own. */
+  /** Whether the function sets its own search_path. */
   pinned: boolean;
   owner: "fenceline_owner" | "fenceline_prober";
-  /** Roles that may call it; `public` is everybody. */
+  /** Roles with the EXECUTE privilege. `public` means all roles. */
   callers: readonly string[];
-  /** The statement that makes it. */
+  /** The CREATE FUNCTION statement. */
   source: string;
 }
 
@@ -28,7 +28,7 @@ const callersOf = (name: string, text: string): string[] => [
   ),
 ];
 
-/** Our functions as the newest of the migrations leaves them. */
+/** Returns the guard's function definitions after all given migrations. */
 export const ownFunctions = (migrations: readonly Migration[]): OwnFunction[] => {
   const found = new Map<string, OwnFunction>();
   const text = migrations.flatMap(({ statements }) => statements).join(";\n");
@@ -46,11 +46,11 @@ export const ownFunctions = (migrations: readonly Migration[]): OwnFunction[] =>
   return [...found.values()];
 };
 
-/** A function that is not as `version` left it; `changed` itself, or only its owner and the rights of others. */
+/** A function that differs from its definition in `version`. `changed` is false if only its owner or privileges differ. */
 export const changedFunction = z.object({ version: z.int(), name: z.string(), changed: z.boolean() });
 type ChangedFunction = z.infer<typeof changedFunction>;
 
-/** Statements that put a function back as its version left it. */
+/** Returns statements that restore a function to its definition in `version`. */
 export const restored = (
   migrations: readonly Migration[],
   { version, name, changed }: ChangedFunction,
@@ -61,7 +61,7 @@ export const restored = (
   const { source, owner, callers } = own;
   return [
     ...(changed ? [source] : []),
-    // Whoever gets a function must be able to make it.
+    // The new owner of a function needs CREATE on its schema.
     `grant create on schema fenceline to ${owner}`,
     `alter function fenceline.${name} owner to ${owner}`,
     ...(owner === "fenceline_prober" ? [`revoke create on schema fenceline from ${owner}`] : []),
@@ -73,8 +73,8 @@ export const restored = (
 const digestOf = (body: string): string => createHash("sha256").update(body).digest("hex");
 
 /**
- * A query for each {@link changedFunction}, in the order in which they can be made. Reads the catalogs alone, which every
- * role may, and functions that somebody changed cannot.
+ * A query that returns each {@link changedFunction} in creation order. It reads only the catalogs, so every role can
+ * run it and modified functions cannot affect the result.
  */
 export const changedFunctions = (migrations: readonly Migration[]): string => `
 select f.version, f.name, x.changed
@@ -97,13 +97,13 @@ select f.version, f.name, x.changed
     and (x.changed or o.rolname <> f.owner or not c.callers @> f.callers or ('public' = any (c.callers)) <> ('public' = any (f.callers)))
   order by f.ordinal`;
 
-/** The version that this database is at, by its tables. */
+/** SQL expression for the installed schema version, inferred from its tables. */
 export const versionHere = (migrations: readonly Migration[]): string =>
   `(select max(v.version) from (values ${migrations.map(({ version, applied }) => `(${version}, ${applied})`).join(", ")}) v (version, applied) where v.applied)`;
 
 export const versionComment = (version: number): string => `Fenceline, version ${version}`;
 
-/** A version that only a newer program knows, or null. */
+/** SQL expression for the installed version if it is newer than this release knows, otherwise null. */
 export const newerHere = (migrations: readonly Migration[]): string =>
   `(select v.version from pg_namespace n
     cross join lateral (select substring(obj_description(n.oid, 'pg_namespace') from '^Fenceline, version (\\d{1,9})$')::integer as version) v

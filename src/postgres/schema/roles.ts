@@ -1,14 +1,14 @@
 /**
- * Least rights. Roles belong to the whole server, so another database may have made them already.
+ * Least-privilege roles. Roles are server-wide, so an installation in another database may have created them.
  *
- * | role | may |
+ * | Role | Privileges |
  * | --- | --- |
- * | fenceline_owner | own everything; nobody logs in as it |
+ * | fenceline_owner | owns all guard objects; not used for login |
  * | fenceline_admin | guard and unguard tables that it owns |
  * | fenceline_issuer | advance, evict, reopen, reserve, mark, probe; save the history |
  * | fenceline_worker | enter; checkpoints and effects under its token |
- * | fenceline_reader | mark; look at checkpoints, effects and history |
- * | fenceline_prober | update guarded tables, for the probe, which updates no row; nobody logs in as it |
+ * | fenceline_reader | mark; read checkpoints, effects and history |
+ * | fenceline_prober | UPDATE on guarded tables for the probe, which changes no row; not used for login |
  */
 export const roleNames = [
   "fenceline_owner",
@@ -19,5 +19,5 @@ export const roleNames = [
   "fenceline_prober",
 ] as const;
 
-/** SQLSTATE where only an administrator can go on. Its detail has the statements for it. */
+/** SQLSTATE raised when an administrator must intervene. The error detail lists the statements to run. */
 export const administratorNeeded = "FNC10";

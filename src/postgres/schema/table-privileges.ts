@@ -3,7 +3,7 @@ import { sqlFile } from "../sql-file.ts";
 const grantRights = sqlFile("schema/v1/rights");
 
 /**
- * Rights on schema and tables, which a dump may leave out, as version 1 gives them. Where a superuser owns the schema, the
+ * The schema and table privileges that version 1 grants, which a dump may omit. If a superuser owns the schema, the
  * owner of the functions needs them too.
  */
 export const tableRights = [

@@ -3,7 +3,10 @@ import type { HolderId } from "../../core/lease.ts";
 import type { Token } from "../../core/token.ts";
 import { sql, type Statement } from "../sql.ts";
 
-/** Raises the mark, or finds it standing at exactly this. Errors FNC01, FNC03, FNC06, FNC07; 55P03 where it waits. */
+/**
+ * Raises the high-water mark; repeating the same call succeeds. Fails with FNC01, FNC03, FNC06, FNC07, or 55P03 on a
+ * lock timeout.
+ */
 export const advance = (
   resource: string,
   token: Token,

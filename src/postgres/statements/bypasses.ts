@@ -1,4 +1,4 @@
-/** Every way past the guard that this database leaves open. */
+/** Detects the guard bypasses that a database allows. */
 import { z } from "zod";
 import type { Database } from "../database.ts";
 import { migrations } from "../migrations.ts";
@@ -8,7 +8,7 @@ import { fill, type Statement } from "../sql.ts";
 import { sqlFile } from "../sql-file.ts";
 import type { TableName } from "./guard.ts";
 
-/** In the order in which they can be closed. */
+/** In the order in which their fixes must be applied. */
 const kinds = [
   "function",
   "rights",
@@ -35,18 +35,18 @@ export type BypassKind = (typeof kinds)[number];
 
 const row = z.object({
   kind: z.enum(kinds),
-  /** What it is, for people. */
+  /** Human-readable description of the bypass. */
   door: z.string(),
-  /** `open`: a write without the right token can get through. `warning`: refused or bounded less well than it could be. */
+  /** `open`: a write can succeed without a valid token. `warning`: enforcement or its time bound is weakened. */
   state: z.enum(["open", "warning"]),
-  /** SQL that closes it as it is; a comment where the program does, or where people have to decide. */
+  /** Ready-to-run SQL that closes the bypass, or a SQL comment if it needs a CLI command or an operator's decision. */
   closeWith: z.string(),
 });
 export type Bypass = z.infer<typeof row>;
 
 const latest = Math.max(...migrations.map(({ version }) => version));
 
-/** Ways past the guard of one resource; `tables` are those that must be guarded, as far as somebody declared them. */
+/** Lists the bypasses of one resource. `tables` are the declared tables, which must be guarded. */
 export const bypasses = (resource: string, tables: readonly TableName[] = []): Statement<Bypass> => ({
   text: fill(
     sqlFile("statements/bypasses"),
@@ -66,7 +66,7 @@ export const bypasses = (resource: string, tables: readonly TableName[] = []): S
   row,
 });
 
-/** Throws {@link import("../errors.ts").DatabaseError}. Empty where nothing is known to be open. */
+/** Returns an empty list if no bypass is found. @throws DatabaseError */
 export const findBypasses = (
   database: Pick<Database, "run">,
   resource: string,

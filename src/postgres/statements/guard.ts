@@ -7,23 +7,23 @@ export interface TableName {
   name: string;
 }
 
-/** As SQL writes it. */
+/** The quoted, schema-qualified table name. */
 export const tableText = ({ schema, name }: TableName): string =>
   `${escapeIdentifier(schema)}.${escapeIdentifier(name)}`;
 
-/** Whether there is one. Asks nothing of the schema fenceline. */
+/** Works without the `fenceline` schema. */
 export const tableExists = (table: TableName): Statement<{ exists: boolean }> => ({
   text: sql`select to_regclass(${tableText(table)}) is not null as exists`,
   row: z.object({ exists: z.boolean() }),
 });
 
-/** Those that a table is guarded for. */
+/** Lists resources that have at least one guarded table. */
 export const guardedResources: Statement<{ resource: string }> = {
   text: "select distinct resource from fenceline.guarded order by resource",
   row: z.object({ resource: z.string() }),
 };
 
-/** Tables that have our trigger and are in no list: a restore beside another guard brings the one without the other. */
+/** Lists tables that have the guard trigger but no registry entry, as after a restore into an already guarded database. */
 export const unlistedTables: Statement<TableName & { resource: string }> = {
   text: `select n.nspname as schema, c.relname as name,
       convert_from(substring(t.tgargs for length(t.tgargs) - 1), getdatabaseencoding()) as resource
@@ -37,19 +37,19 @@ export const unlistedTables: Statement<TableName & { resource: string }> = {
 
 const nothing = z.object({ done: z.unknown() });
 
-/** Guards a table for a resource, or repairs the guard that it has. By the owner of the table, with `fenceline_admin`. */
+/** Guards a table or repairs its guard. Requires table ownership and `fenceline_admin`. */
 export const guardTable = (table: TableName, resource: string): Statement<{ done?: unknown }> => ({
   text: sql`select fenceline.guard(${tableText(table)}::regclass, ${resource}) as done`,
   row: nothing,
 });
 
-/** Takes the guard away; the mark stays. */
+/** Removes the guard from a table and keeps the high-water mark. */
 export const unguardTable = (table: TableName): Statement<{ done?: unknown }> => ({
   text: sql`select fenceline.unguard(${tableText(table)}::regclass) as done`,
   row: nothing,
 });
 
-/** Error FNC03 where no table is guarded for the resource. */
+/** Fails with FNC03 if no table is guarded for the resource. */
 export const configure = (
   resource: string,
   mode: "Hold" | "Once",
@@ -59,7 +59,7 @@ export const configure = (
   row: nothing,
 });
 
-/** SQLSTATEs: what became of a write without a token, with one below the mark, and with the mark's own. */
+/** The SQLSTATEs of a write with no token, a stale token and the current token. */
 const probed = z.object({
   relation: z.string(),
   missing: z.string(),
@@ -69,8 +69,8 @@ const probed = z.object({
 export type Probed = z.infer<typeof probed>;
 
 /**
- * Tries each guarded table, in a part of the transaction that is rolled back. Error FNC03 for an unknown resource. The
- * server ends it too: a trigger that hangs would keep the session after its client has gone.
+ * Probes each guarded table in a subtransaction that is rolled back. Fails with FNC03 for an unknown resource. The
+ * server-side timeout keeps a hanging trigger from holding the session after the client disconnects.
  */
 export const probe = (resource: string): Statement<Probed> => ({
   text: sql`set local statement_timeout = '8s';

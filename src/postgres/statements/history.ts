@@ -2,7 +2,7 @@ import { z } from "zod";
 import { type HistoryEntry, historyEntry } from "../../api/history.ts";
 import { sql, type Statement } from "../sql.ts";
 
-/** Adds and updates; whoever has ended stays so, in whatever order these arrive. */
+/** Upserts history entries. An ended entry stays ended even if calls arrive out of order. */
 export const saveHistory = (resource: string, entries: readonly HistoryEntry[]): Statement<unknown> => ({
   text: sql`select fenceline.save_history(${resource}, ${JSON.stringify(entries)})`,
   row: z.unknown(),

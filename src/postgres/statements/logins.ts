@@ -1,4 +1,4 @@
-/** Who may write to guarded tables, and who may show a token there. */
+/** Database roles that may write to guarded tables, and those that may present a token. */
 import { escapeIdentifier } from "pg";
 import { z } from "zod";
 import type { Statement } from "../sql.ts";
@@ -6,11 +6,11 @@ import { sqlFile } from "../sql-file.ts";
 
 const row = z.object({
   resource: z.string(),
-  /** As SQL writes it. */
+  /** The table name in SQL syntax. */
   relation: z.string(),
-  /** Logins that may write to the table, but for superusers and whoever owns it. */
+  /** Login roles that may write to the table, excluding superusers and owners. */
   writers: z.array(z.string()),
-  /** Logins that may call `fenceline.enter`. */
+  /** Login roles that may call `fenceline.enter`. */
   workers: z.array(z.string()),
 });
 
@@ -21,12 +21,12 @@ export const tableLogins: Statement<TableLogins> = {
   row,
 };
 
-/** Lets a login write under a token. */
+/** Allows a role to present fencing tokens. */
 export const grantWorker = (login: string): Pick<Statement<unknown>, "text"> => ({
   text: `grant fenceline_worker to ${escapeIdentifier(login)}`,
 });
 
-/** Lets it write to the table. */
+/** Allows a role to read and write the table. */
 export const grantTable = (relation: string, login: string): Pick<Statement<unknown>, "text"> => ({
   text: `grant select, insert, update, delete on ${relation} to ${escapeIdentifier(login)}`,
 });

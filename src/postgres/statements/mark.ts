@@ -7,7 +7,7 @@ const row = z.object({
   resource: z.string(),
   granted: count,
   used: count,
-  /** All refusals; of them, those of stale and of missing tokens. */
+  /** Total rejections. `stale` and `missing` are subsets. */
   refused: count,
   stale: count,
   missing: count,
@@ -17,12 +17,15 @@ const row = z.object({
   advance: z.string(),
 });
 
-/** Numbers as text: a JavaScript number would round them. */
+/** Numbers are strings, because JavaScript numbers would round them. */
 export type MarkRow = z.infer<typeof row>;
 
 const settingRow = row.pick({ granted: true, issuer: true, mode: true, advance: true });
 
-/** How the guard of a resource is set. Asks no function, which may be gone; no row where the resource is not known. */
+/**
+ * Reads a resource's guard settings without calling a guard function, which may be missing. An unknown resource has no
+ * row.
+ */
 export const setting = (resource: string): Statement<z.infer<typeof settingRow>> => ({
   text: sql`select granted::text, issuer, mode, advance from fenceline.mark where resource = ${resource}`,
   row: settingRow,
@@ -31,14 +34,14 @@ export const setting = (resource: string): Statement<z.infer<typeof settingRow>>
 const look = `select k.resource, m.granted::text, m.used::text, m.refused::text, r.stale::text, r.missing::text, m.closing,
   k.issuer, k.mode, k.advance from`;
 
-/** Error FNC03 where the resource is not known. */
+/** Fails with FNC03 if the resource is unknown. */
 export const mark = (resource: string): Statement<MarkRow> => ({
   text: `${look} ${sql`fenceline.mark(${resource}) m left join fenceline.mark k on k.resource = ${resource},
     fenceline.refusals(${resource}) r`}`,
   row,
 });
 
-/** Those of several resources that are known, in one question. */
+/** Reads the high-water marks of several resources in one query, omitting unknown resources. */
 export const marks = (resources: readonly string[]): Statement<MarkRow> => ({
   text: `${look} fenceline.mark k, fenceline.mark(k.resource) m, fenceline.refusals(k.resource) r
     where k.resource in (${resources.map((resource) => sql`${resource}`).join(", ")})`,

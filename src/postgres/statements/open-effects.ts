@@ -7,8 +7,8 @@ import { sql, type Statement } from "../sql.ts";
 const row = z.object({ open: z.int(), sent: z.int(), unknown: z.int() });
 
 /**
- * How many effects of a resource have no known end. `sent` ones are on their way; of `unknown` ones nobody knows what
- * became: also those whose sender has said nothing for too long.
+ * Counts a resource's unresolved effects. `sent` effects are in flight. `unknown` includes sends whose claim has
+ * expired.
  */
 export const openEffects = (resource: string): Statement<z.infer<typeof row>> => ({
   text: sql`select count(*)::integer as open,
@@ -35,7 +35,7 @@ export const taskActivity = (resource: string): Statement<BoundaryActivity> => (
   }),
 });
 
-/** How many of the last 10,000 effects of a resource were done, and were sent last under one of these tokens. */
+/** Counts how many of a resource's last 10,000 effects succeeded and were last sent under one of `tokens`. */
 export const adoptedEffects = (
   resource: string,
   tokens: readonly Token[],

@@ -4,8 +4,8 @@ import type { Token } from "../../core/token.ts";
 import { sql, type Statement } from "../sql.ts";
 
 /**
- * Opens what is closed by exactly `closing`, or, without one, what no cluster issued for yet. `opened` is false where it
- * is open, or closed by another id.
+ * Reopens a boundary whose closing ID equals `closing`, or, without an ID, one that has no issuer yet. `opened` is
+ * false if the boundary is already open or has a different closing ID.
  */
 export const reopen = (
   resource: string,

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Token } from "../../core/token.ts";
 import { sql, type Statement } from "../sql.ts";
 
-/** No row: nothing was reserved, and {@link sequenceState} says why. */
+/** Returns no row if nothing was reserved. {@link sequenceState} gives the reason. */
 export const reserve = (
   resource: string,
   count: bigint,
@@ -27,7 +27,7 @@ export const sequenceState = (resource: string): Statement<SequenceRow> => ({
   row: sequenceRow,
 });
 
-/** Opens it where it is missing or a copy, and shows it as it is then. */
+/** Opens the sequence if it is missing or was copied, and returns its resulting state. */
 export const sequenceOpen = (resource: string, at: Token, issuer: string): Statement<SequenceRow> => ({
   text: sql`select base::text, ceiling::text, sealed, issuer, copied
     from fenceline.sequence_open(${resource}, ${at}, ${issuer})`,

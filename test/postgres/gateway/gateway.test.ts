@@ -1,4 +1,4 @@
-/** `fenceline gateway` as it runs, on a real PostgreSQL, before a payment API that counts. */
+/** `fenceline gateway` with a real PostgreSQL server, in front of a payment API that counts requests. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -27,7 +27,7 @@ let resource: string;
 const api = makeMemApi({ clock: systemClock, random: systemRandom });
 const client = makeKubeClient(api.transport({ name: "test" }));
 
-/** Of the database and of the cluster: the same resource, whose mark stands at 42. */
+/** Creates a resource in both the database and the cluster, with a high-water mark of 42. */
 const declare = async (gateway: object = {}): Promise<string> => {
   const guarded = await db.guarded(42);
   const [namespace = "", name = ""] = guarded.resource.split("/");
@@ -107,7 +107,7 @@ afterAll(async () => {
 });
 beforeEach(async () => {
   resource = await declare();
-  // Both have seen the resource.
+  // Wait until both replicas have observed the resource.
   for (const caller of callers)
     await vi.waitUntil(async () => (await caller.ask("GET", charges())).status === 200, 10_000);
   upstream.arrived.length = 0;
@@ -120,7 +120,7 @@ const post = (replica = 0, headers: Record<string, string> = {}, body = '{"amoun
 };
 
 describe("fenceline gateway", () => {
-  test("charges once; whoever asks the other replica gets the recorded answer", async () => {
+  test("charges once and replays the response from the other replica", async () => {
     const first = await post(0);
     expect(first).toMatchObject({ status: 201, headers: { "fenceline-effect": "sent" } });
     const second = await post(1);
@@ -132,7 +132,7 @@ describe("fenceline gateway", () => {
     expect(upstream.arrived).toMatchObject([{ method: "POST", url: "/v1/charges", body: '{"amount":1500}' }]);
   });
 
-  test("the request of an old owner never leaves", async () => {
+  test("never forwards a request with a stale token", async () => {
     await db.advance(resource, 43);
     expect(await post()).toMatchObject({ status: 409, code: "stale_fencing_token" });
     expect(await post(0, { "fencing-token": "44" })).toMatchObject({
@@ -143,13 +143,13 @@ describe("fenceline gateway", () => {
     expect(await post(0, { "fencing-token": "43" })).toMatchObject({ status: 201 });
   });
 
-  test("of ten at once, on two replicas, one charges and all get its answer", async () => {
+  test("sends one of ten concurrent requests across two replicas and returns its response to all", async () => {
     const all = await Promise.all(Array.from({ length: 10 }, (_, at) => post(at % 2, { prefer: "wait=20" })));
     expect(all.map(({ status }) => status)).toEqual(Array.from({ length: 10 }, () => 201));
     expect(upstream.arrived).toHaveLength(1);
   });
 
-  test("only who may acquire the resource may act for it", async () => {
+  test("requires permission to acquire the resource", async () => {
     const stranger = { "fenceline-authorization": "Bearer stranger-token" };
     expect(await post(0, stranger)).toMatchObject({ status: 403, code: "forbidden" });
     expect(await post(0, { "fenceline-authorization": "Bearer nobody" })).toMatchObject({ status: 401 });

@@ -1,4 +1,4 @@
-/** From a grant to the gateway: the mark in the ledger's database. */
+/** Grants reach the gateway through the high-water mark in the ledger's database. */
 import { expect, test } from "vitest";
 import { Rejected, runEffect } from "../../../src/client/effect.ts";
 import { makeGatewayDriver } from "../../../src/boundary/gateway/boundary.ts";
@@ -35,7 +35,7 @@ const t = (value: number) => BigInt(value) as Token;
 const enter = async (resource: string, token: number) =>
   stateOf((await db.as("worker")).query("select fenceline.enter($1, $2)", [resource, token]));
 
-test("needs no table: the issuer makes it, and each grant ends the tokens before", async () => {
+test("installs without a table, and each grant makes earlier tokens stale", async () => {
   const boundary = await boundaryOf("payments");
   expect(await boundary.marks()).toEqual({ outcome: "missing" });
   expect(await boundary.install?.()).toEqual({ outcome: "ok" });
@@ -52,7 +52,7 @@ test("needs no table: the issuer makes it, and each grant ends the tokens before
   expect(await boundary.openEffects?.()).toEqual({ open: 0, sent: 0, unknown: 0 });
 });
 
-test("with OnFirstWrite the first effect of a new owner raises it", async () => {
+test("with OnFirstWrite, the new holder's first effect raises the high-water mark", async () => {
   const boundary = await boundaryOf("mails", "OnFirstWrite");
   await boundary.install?.();
   await boundary.advance(t(1), "pod:a/1");
@@ -60,14 +60,14 @@ test("with OnFirstWrite the first effect of a new owner raises it", async () => 
   expect(await enter("shop/mails", 4)).toBe("FNC01");
 });
 
-test("how a guarded table works is left to its owner", async () => {
+test("keeps the settings of a resource that has a guarded table", async () => {
   const { resource } = await db.guarded(3);
   const boundary = await boundaryOf(resource.split("/")[1] ?? "", "OnFirstWrite");
   expect(await boundary.install?.()).toEqual({ outcome: "ok" });
   expect(await enter(resource, 4)).toBe("FNC04");
 });
 
-test("an effect that the next owner finds done counts once, and one that was declined does not", async () => {
+test("counts an adopted effect once and ignores rejected effects", async () => {
   const boundary = await boundaryOf("bills");
   await boundary.install?.();
   const worker = await db.as("worker");

@@ -1,4 +1,4 @@
-/** Loaded into `fenceline gateway`: kills it when two effects have come to the point that `DIES` names. */
+/** Preloaded into `fenceline gateway`. Kills the process when two effects reach the point named by `DIES`. */
 import { Client } from "pg";
 
 let here = 0;
@@ -13,7 +13,7 @@ type Query = (text: string, values?: unknown[]) => Promise<unknown>;
 const query = Reflect.get(Client.prototype, "query") as Query;
 const mortal = async function (this: Client, ...[text, values]: Parameters<Query>): Promise<unknown> {
   const isClaim = text.includes("effect_claim");
-  // A claim is written again while its request is on its way.
+  // A write in state `sent` only renews the claim.
   const isEnd = text.includes("effect_write") && values?.[5] !== "sent";
   if (isClaim) await pass("before its claim");
   if (isEnd) await pass("with the response, before it is recorded");

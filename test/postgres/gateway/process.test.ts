@@ -1,4 +1,4 @@
-/** `fenceline gateway` as a process: killed at each step of a payment, and told to stop. */
+/** `fenceline gateway` as a process: SIGKILL at each step of a payment, and graceful shutdown. */
 import { readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -24,12 +24,12 @@ import { endAll, fenceline, type Run } from "../../unit/cli/fenceline.ts";
 const open = new AsyncDisposableStack();
 let configuration: string;
 let certificate: string;
-/** Behind which a repeated key means nothing, and one where it is honoured. */
+/** One resource whose provider ignores idempotency keys, and one whose provider honors them. */
 const resources = { none: "", "stripe-v1": "" };
 type Profile = keyof typeof resources;
 let upstream: Awaited<ReturnType<typeof startUpstream>>;
 
-/** The API server of the test over HTTPS, and a kubeconfig that leads there. */
+/** Serves the in-memory API server over HTTPS and returns its kubeconfig. */
 const serveCluster = async (
   api: ReturnType<typeof makeMemApi>,
   tls: { certFile: string; keyFile: string },
@@ -105,7 +105,7 @@ interface Replica {
   pay: (id: string, profile?: Profile) => ReturnType<GatewayCaller["ask"]>;
 }
 
-test("without its ledger a replica is not ready, and says why", async () => {
+test("a replica without its ledger is not ready and reports the cause", async () => {
   const config = parse(readFileSync(configuration, "utf8")) as { database: object };
   const file = `${configuration}.lost`;
   await writeFile(file, stringify({ ...config, database: { urlFile: `${configuration}.none` } }));
@@ -139,7 +139,7 @@ const start = async (env: Record<string, string> = {}): Promise<Replica> => {
   };
 };
 
-/** The upstream charges at once, and says so when it is let. */
+/** The upstream charges immediately but delays its response until the returned function is called. */
 const holding = () => {
   const finish = Promise.withResolvers<void>();
   upstream.answer = (_request, response) => void finish.promise.then(() => response.end("paid"));
@@ -157,13 +157,13 @@ const points = [
   "after it was recorded",
 ];
 
-test("killed at each step: the guide says what has arrived, and what the other replica answers", async () => {
+test("a crash at each step produces the requests and responses that the guide documents", async () => {
   const other = await start();
   const keys = (point: string, profile: Profile) =>
     upstream.arrived
       .filter(({ url }) => url === `/${profile}/${encodeURIComponent(point)}`)
       .map(({ headers }) => headers["idempotency-key"]);
-  /** Asks until the dead sender is given up: callers who never wait find it, too. */
+  /** Retries until the dead sender's claim expires, which must work without `Prefer: wait`. */
   const again = async (point: string, profile: Profile): Promise<string> => {
     const before = keys(point, profile).length;
     const answer = await vi.waitUntil(
@@ -207,7 +207,7 @@ test("killed at each step: the guide says what has arrived, and what the other r
   expect(guide).toContain(`| --- | --- | --- | --- |\n${(await Promise.all(rows)).join("\n")}\n\n`);
 }, 180_000);
 
-test("told to stop while it waits: the answer is recorded and given, and it ends with 0", async () => {
+test("on SIGTERM, records and returns the in-flight response and exits with 0", async () => {
   const { run, pay } = await start();
   const before = upstream.arrived.length;
   const finish = holding();

@@ -1,4 +1,4 @@
-/** Services as people run them behind the gateway: a real nginx, and the HTTP server of Node. */
+/** Real upstream servers behind the gateway: nginx and Node's HTTP server. */
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -12,8 +12,8 @@ import { startNginx } from "../../support/gateway/nginx.ts";
 import { proxyPath, startGateway, type TestGateway } from "../../support/gateway/serve.ts";
 
 /**
- * Both serve /long.html in chunks whatever the method, keep what is PUT into /files, hang up on /closed, refuse more than
- * 4 MiB before they have read it, and count in `x-requests` what came over the same connection.
+ * Both servers return /long.html in chunks for any method, store PUT bodies in /files, disconnect on /closed, reject
+ * bodies above 4 MiB before reading them, and report the connection's request count in `x-requests`.
  */
 interface Service {
   url: string;
@@ -91,7 +91,7 @@ describe.each([
   const change = (method: "POST" | "PUT", url: string, body: Buffer | string = "") =>
     gateway.ask(method, url, { headers: { "idempotency-key": String((keys += 1)) }, body });
 
-  test("requests share a connection; an effect has one of its own where keys are not honoured", async () => {
+  test("reuses connections, except for effects whose provider ignores idempotency keys", async () => {
     const { spec } = gateway.state;
     const counts = [];
     for (const ask of [
@@ -109,7 +109,7 @@ describe.each([
     expect(counts).toEqual(["1", "2", "1", "3", "4"]);
   });
 
-  test("an answer in chunks comes whole, also where it is too long to be kept", async () => {
+  test("forwards a complete chunked response that is too large to store", async () => {
     const got = await gateway.ask("GET", "/long.html");
     expect(got.headers).not.toHaveProperty("content-length");
     expect(got.body === long).toBe(true);
@@ -125,7 +125,7 @@ describe.each([
     });
   });
 
-  test("a large body arrives as it was; one that the service refuses before it has read it is rejected", async () => {
+  test("forwards a large body intact and treats an early 413 as a rejection", async () => {
     const body = randomBytes(most);
     expect(await change("PUT", "/files/large", body)).toMatchObject({ status: 201 });
     expect(readFileSync(path.join(folder, "files/large")).equals(body)).toBe(true);
@@ -134,7 +134,7 @@ describe.each([
     expect(refused.code).toBeUndefined();
   });
 
-  test("who waits for 100 Continue hears it from the gateway, and its body arrives", async () => {
+  test("responds to Expect: 100-continue and forwards the body", async () => {
     const asked = request({
       host: "127.0.0.1",
       port: gateway.port,
@@ -157,7 +157,7 @@ describe.each([
     expect(readFileSync(path.join(folder, "files/continued"), "utf8")).toBe("after");
   });
 
-  test("one that hangs up leaves an effect unknown, and a GET to be asked again", async () => {
+  test("a disconnect leaves an effect unknown and a GET retryable", async () => {
     expect(await change("POST", "/closed")).toMatchObject({ status: 502, code: "effect_unknown" });
     expect(await gateway.ask("GET", "/closed")).toMatchObject({ status: 503, code: "upstream_unavailable" });
   });

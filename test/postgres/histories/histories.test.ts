@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => server[Symbol.asyncDispose]());
 
-describe("workers that are killed, stopped and cut off", () => {
+describe("workers that are killed, paused and partitioned", () => {
   test(`${batches * perBatch} histories of ${operations} operations and more: no stale effect`, {
     timeout: batches * 240_000,
   }, async () => {
@@ -40,8 +40,8 @@ describe("workers that are killed, stopped and cut off", () => {
   });
 });
 
-describe("the same with a rule taken out", () => {
-  test("without the guard the old holder's effects are found", { timeout: 120_000 }, async () => {
+describe("negative control", () => {
+  test("detects stale writes when the guard is disabled", { timeout: 120_000 }, async () => {
     await using db = await fencedDatabase(server);
     await without(db, { enter: [[/begin/, "begin return true;"]], judge: [[/begin/, "begin return null;"]] });
     const all = await histories(db, { resources: 6, operations: 60, seed: 1 });

@@ -1,6 +1,6 @@
 /**
- * Histories of real worker processes that are killed, stopped and cut off while grants move on. One history is one
- * resource; many run at once. Judged by what the database keeps, never by what anybody logged.
+ * Histories of real worker processes that are killed, paused and partitioned while new tokens are granted. Each history
+ * covers one resource, and many run concurrently. Checks use the database contents, never logs.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -26,29 +26,29 @@ export interface History {
   resource: string;
   isolation: Isolation;
   operations: number;
-  /** How the operations ended, by outcome. */
+  /** Operation counts by outcome. */
   ends: Record<string, number>;
   grants: number;
-  /** What must not be; empty where all is well. */
+  /** Invariant violations. Empty on success. */
   violations: string[];
 }
 
 export interface HistoryOptions {
-  /** How many histories at once. */
+  /** Number of concurrent histories. */
   resources: number;
-  /** At least so many operations in each. */
+  /** Minimum number of operations per history. */
   operations: number;
   seed: number;
 }
 
-/** A worker process behind a proxy of its own. */
+/** A worker process with its own TCP proxy. */
 class Worker implements AsyncDisposable {
   readonly proxy: TcpProxy;
   readonly #database: string;
   readonly #report: (report: Report) => void;
   readonly #orders = new Map<string, Order>();
   readonly #death = Promise.withResolvers<never>();
-  /** Rejects when it ends by itself: whatever happens to the database, that must not. */
+  /** Rejects if the process exits on its own, which no database failure may cause. */
   readonly died = this.#death.promise;
   #child: ChildProcess;
 
@@ -93,7 +93,7 @@ class Worker implements AsyncDisposable {
     await gone;
   }
 
-  /** As a crash. Another one takes its place, with the same, by now old, tokens. */
+  /** Kills the process and starts a replacement with the same, possibly stale, tokens. */
   async crash(): Promise<void> {
     await this.#end();
     this.#child = this.#start();
@@ -106,7 +106,7 @@ class Worker implements AsyncDisposable {
   }
 }
 
-/** False where a busy machine did not answer in time. */
+/** Returns false on a timeout or connection failure, which can occur under load. */
 const answered = async (ask: () => Promise<unknown>): Promise<boolean> => {
   try {
     await ask();
@@ -119,8 +119,8 @@ const answered = async (ask: () => Promise<unknown>): Promise<boolean> => {
 };
 
 /**
- * Moves the mark as the issuer does: those who hold it up are ended after a while, and what has no answer is asked again
- * for the same attempt.
+ * Advances the high-water mark as the issuer does: evicts blocking sessions after a delay, and retries an unknown
+ * outcome with the same attempt.
  */
 const grantBy =
   (database: Database) =>
@@ -146,12 +146,12 @@ const grantBy =
 interface Line extends History {
   table: string;
   token: bigint;
-  /** After each advance: how many rows there were below its token. */
+  /** The number of rows with a lower token, recorded after each advance. */
   below: { token: bigint; rows: number }[];
   ended: Map<string, Report["end"]>;
 }
 
-/** Two guarded tables: what each operation did, and the state that all of them change. */
+/** Creates two guarded tables: an operation log and the shared state. */
 const begin = async (db: FencedDatabase, isolation: Isolation): Promise<Line> => {
   const { table, resource } = await db.guarded(1);
   await db.admin.query(`
@@ -174,7 +174,7 @@ const begin = async (db: FencedDatabase, isolation: Isolation): Promise<Line> =>
   };
 };
 
-/** Breaks one worker after the other until told to stop. */
+/** Injects faults into one worker at a time until the run ends. */
 const breakThem = async (
   workers: readonly Worker[],
   random: () => number,
@@ -192,7 +192,7 @@ const breakThem = async (
     } else if (luck < 0.75) {
       worker.proxy.halfOpen(luck < 0.5 ? "up" : luck < 0.6 ? "down" : "both");
       await sleep(forMs);
-      // What was sent into the hole arrives late, or never.
+      // Data buffered during the partition arrives late or is dropped.
       if (random() < 0.5) worker.proxy.cut();
       worker.proxy.heal();
     } else if (luck < 0.9) worker.proxy.cut();
@@ -201,7 +201,7 @@ const breakThem = async (
   }
 };
 
-/** Runs histories side by side, at all isolation levels, and judges each. */
+/** Runs histories concurrently at all isolation levels and checks each one. */
 export const histories = async (
   db: FencedDatabase,
   { resources, operations, seed }: HistoryOptions,
@@ -265,7 +265,7 @@ export const histories = async (
   return lines;
 };
 
-/** What the database keeps, against what was granted and answered. */
+/** Checks the database contents against the grants and reported outcomes. */
 const judge = async (db: FencedDatabase, line: Line): Promise<void> => {
   const { rows } = await db.admin.query(
     `select token::text as token, op, seen::text as seen from ${line.table}_log order by id`,

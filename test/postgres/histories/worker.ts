@@ -1,8 +1,8 @@
 /**
- * A worker process: for each resource it works on, and on, under the last token it was told of. It never learns of a
- * loss but by being refused, and even then it goes on trying.
+ * A worker process that keeps writing to each resource with the last token it received, even after rejections. It is
+ * never notified of a lost lease.
  *
- *     node worker.ts PORT DATABASE      orders on stdin, one report a line on stdout
+ *     node worker.ts PORT DATABASE      reads orders from stdin, writes one report per line to stdout
  */
 import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
@@ -11,7 +11,7 @@ import { Pool, type PoolClient } from "pg";
 import { CommitUnknown, type Isolation, withFence } from "../../../src/client/fence.ts";
 import { fenceRefusal } from "../../../src/client/refusal.ts";
 
-/** `token` null: the history of this resource is over. */
+/** A null `token` stops the work on this resource. */
 export interface Order {
   resource: string;
   /** Its tables are TABLE_state and TABLE_log. */
@@ -31,10 +31,10 @@ const [, , port = "", database = ""] = process.argv;
 const pool = new Pool({ host: "127.0.0.1", port: Number(port), user: "worker", database, max: 24 });
 pool.on("error", () => {});
 
-/** What each resource is worked on with; a newer order replaces it. */
+/** The latest order for each resource. */
 const orders = new Map<string, Order>();
 
-/** Reads the state, writes it and the log. `seen`: the token that wrote the state before. */
+/** Reads the state, then writes the log and the state. `seen` is the previous writer's token. */
 const effect = async (client: PoolClient, { table, token }: Order, op: string): Promise<void> => {
   const { rows } = await client.query(`select token::text as token from ${table}_state for update`);
   if (Math.random() < 0.3) await sleep(Math.random() * 8);
@@ -46,7 +46,7 @@ const effect = async (client: PoolClient, { table, token }: Order, op: string): 
   await client.query(`update ${table}_state set token = $1`, [token]);
 };
 
-/** Compare and effect in one statement, without a transaction of its own. */
+/** Checks the token and writes in one autocommit statement. */
 const oneStatement = ({ table, resource, token }: Order, op: string): Promise<unknown> =>
   pool.query(
     `insert into ${table}_log (token, op) select $2, $3 where (select fenceline.enter($1, $2::bigint))`,
@@ -60,7 +60,7 @@ const endOf = async (work: Promise<unknown>, single: boolean): Promise<Report["e
   } catch (error) {
     const refusal = fenceRefusal(error);
     if (refusal !== undefined) return `refused:${refusal.code}`;
-    // What a single statement failed with may have happened after its commit.
+    // An autocommit statement can report a failure after it has committed.
     const answered =
       error instanceof Error &&
       "severity" in error &&

@@ -1,4 +1,4 @@
-/** `withFence` with the libraries that people write their statements with, each as it comes from the registry. */
+/** `withFence` with unmodified database libraries from npm. */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { PrismaPg } from "@prisma/adapter-pg";
@@ -74,12 +74,12 @@ const failureOf = (work: PromiseLike<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 
-/** What the tests do in a transaction, in the words of a library. */
+/** The test operations, implemented with one library's API. */
 interface Words<Transaction> {
-  /** Of order 7. */
+  /** Updates order 7. */
   setState: (transaction: Transaction, state: string) => PromiseLike<unknown>;
   run: (transaction: Transaction, text: string) => PromiseLike<unknown>;
-  /** In a part of the transaction that can fail by itself. Left out where the library has none. */
+  /** Runs work in a nested transaction. Omitted if the library has no such API. */
   nested?: (
     transaction: Transaction,
     work: (inner: Transaction) => PromiseLike<unknown>,
@@ -135,7 +135,7 @@ const library = <Database extends object>(
 const poolAt = (port: number): Pool => {
   const pool = new Pool(configAt(port));
   pool.on("error", () => {});
-  // A session that is ended between two statements of a library.
+  // The session may be terminated between two statements.
   pool.on("connect", (client) => client.on("error", () => {}));
   return pool;
 };
@@ -238,7 +238,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   });
   afterAll(() => used.end());
 
-  test("the granted token writes, and the result of the work comes back", async () => {
+  test("writes with the current token and returns the callback's result", async () => {
     const done = await used.fenced(right, async ({ setState }) => {
       await setState("paid");
       return "done";
@@ -246,7 +246,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect([done, await states()]).toEqual(["done", ["paid", "0"]]);
   });
 
-  test("a stale token is a StaleToken, and the work never runs", async () => {
+  test("throws StaleToken without running the callback", async () => {
     let runs = 0;
     const error = await failureOf(
       used.fenced({ ...right, token: 41n }, async ({ setState }) => {
@@ -259,7 +259,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect([runs, await states()]).toEqual([0, ["new", "0"]]);
   });
 
-  test("a checkpoint is stored with what the work wrote, or not at all, and comes back as it was", async () => {
+  test("commits a checkpoint atomically with the writes and reads it back unchanged", async () => {
     const checkpoint = { line: 0, more: [null, `it's "50%" of C:\\new? $1 :name {x} \u00e9\n`] };
     const checkpointName = `what's new? ${name}`;
     expect(await used.checkpoint(right, checkpointName)).toBeUndefined();
@@ -285,7 +285,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect(await failureOf(used.checkpoint(late, checkpointName))).toBeInstanceOf(StaleToken);
   });
 
-  test("a refusal of the table itself is told apart, too", async () => {
+  test("recognizes a rejection raised by the table's trigger", async () => {
     const other = await db.guarded(5);
     const error = await failureOf(
       used.fenced({ resource: other.resource, token: 5n }, ({ setState }) => setState("unfenced")),
@@ -293,7 +293,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect(error).toMatchObject({ code: "missing_fencing_token", resource: "shop/orders" });
   });
 
-  test("a part of the transaction fails alone, and the rest is still fenced", async () => {
+  test("stays fenced after a nested transaction fails", async () => {
     await used.fenced(right, async ({ nested, setState }) => {
       const failed = nested(async (run) => {
         await run("update shop.orders set state = 'gone'");
@@ -306,7 +306,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect(await states()).toEqual(["paid", "kept"]);
   });
 
-  test("a counter raised by four at once under serializable: each once, by trying again", async () => {
+  test("retries serialization failures so that four concurrent increments each apply once", async () => {
     const raise = "update shop.orders set state = (state::int + 1)::text where id = 8";
     const raised = async () => {
       const own = await open(server.port);
@@ -318,7 +318,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   });
 
   test.for([{}, { checkpoint: 1 }])(
-    "a failed statement that the work swallowed is no success, %j",
+    "throws RolledBack if the callback swallows a failed statement, %j",
     async (options) => {
       const error = await failureOf(
         used.fenced(
@@ -335,7 +335,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     },
   );
 
-  test.for([{}, { checkpoint: 1 }])("work that commits by itself is no success, %j", async (options) => {
+  test.for([{}, { checkpoint: 1 }])("throws CommitUnknown if the callback commits, %j", async (options) => {
     const error = await failureOf(
       used.fenced(
         right,
@@ -350,7 +350,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect(String(error)).toContain("ended its own transaction");
   });
 
-  test("what the server refuses at COMMIT is thrown on", async () => {
+  test("rethrows an error raised at COMMIT", async () => {
     const error = await failureOf(
       used.fenced(right, async ({ setState, run }) => {
         await setState("half");
@@ -362,7 +362,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect(await states()).toEqual(["new", "0"]);
   });
 
-  test("what the work throws is thrown on, and nothing is stored", async () => {
+  test("rolls back and rethrows the callback's error", async () => {
     const mine = new Error("no stock");
     const error = await failureOf(
       used.fenced(right, async ({ setState }) => {
@@ -374,9 +374,9 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     expect(await states()).toEqual(["new", "0"]);
   });
 
-  // A single Client has no other connection to try again on.
+  // A single Client has no other connection to retry on.
   if (name !== "a Client of pg") {
-    test("a session ended between two statements is tried again, and the process lives", async () => {
+    test("retries without crashing when the session is terminated between statements", async () => {
       let runs = 0;
       await used.fenced(right, async ({ setState, run }) => {
         runs += 1;
@@ -391,7 +391,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     });
 
     test.for(["cut", "refused at first"] as const)(
-      "a connection that is %s is tried again",
+      "retries when the connection is %s",
       async (fault) => {
         await using proxy = await startTcpProxy({ target: { host: "127.0.0.1", port: server.port } });
         const own = await open(proxy.port);
@@ -417,7 +417,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     );
   }
 
-  test("a session that ends during COMMIT leaves it unknown, and is not tried again", async () => {
+  test("throws CommitUnknown without retrying when the session ends during COMMIT", async () => {
     const own = await open(server.port);
     let runs = 0;
     const error = await failureOf(
@@ -432,7 +432,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   });
 });
 
-test("each example of docs/guides/typescript.md does what it says", async () => {
+test("the examples in docs/guides/typescript.md work as documented", async () => {
   const guide = readFileSync(new URL("../../../docs/guides/typescript.md", import.meta.url), "utf8");
   const examples = [...guide.matchAll(/```js\n\/\/ (\w+)\n([^`]+)```/g)];
   expect(examples.map(([, name]) => name)).toEqual(["Drizzle", "Kysely", "Knex", "Prisma", "pool", "enter"]);
@@ -463,7 +463,7 @@ test("each example of docs/guides/typescript.md does what it says", async () => 
   await Promise.all([known.kysely.destroy(), known.knex.destroy(), known.prisma.$disconnect()]);
 });
 
-test("the statement for a transaction of one's own", async () => {
+test("enter builds a statement for a caller-managed transaction", async () => {
   const worker = await db.as("worker");
   await worker.query("begin");
   await worker.query(enter({ resource: "shop/orders", token: "42" }));

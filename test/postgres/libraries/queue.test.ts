@@ -1,6 +1,6 @@
 /**
- * A queue that people have (Graphile Worker), when one of its workers stood still for longer than its lock lasts: the same
- * job without a token, and as docs/guides/sql-recipes.md prints it.
+ * A real job queue (Graphile Worker) with a worker that pauses past its lock timeout. The same job runs without fencing
+ * and with the recipe from docs/guides/sql-recipes.md.
  */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -38,7 +38,7 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-/** As everybody runs it, but that it looks often for locks that are too old. */
+/** A standard runner, except that it checks for expired locks frequently. */
 const quickRun = (options: RunnerOptions): Promise<Runner> =>
   run({
     ...options,
@@ -66,7 +66,7 @@ const startWorker = async (start: Start) => {
   return {
     runner,
     paused: reached.promise,
-    /** Lets it go on, and says how its job ended. Then the queue knows it, too: what was sent to the database has arrived. */
+    /** Resumes the worker and returns its job's error, after the queue has recorded the result. */
     async finish(): Promise<unknown> {
       woken.resolve();
       const [{ error }] = await ended;
@@ -78,8 +78,8 @@ const startWorker = async (start: Start) => {
 };
 
 /**
- * The first worker stands still until the queue has given its job to the second, which is in the middle of it when the first
- * wakes up and ends.
+ * Pauses the first worker until the queue reassigns its job. The first worker then resumes and finishes while the
+ * second is midway through the job.
  */
 const pausedPastItsLock = async (start: Start, meanwhile: () => Promise<void>) => {
   const first = await startWorker(start);
@@ -99,12 +99,12 @@ const pausedPastItsLock = async (start: Start, meanwhile: () => Promise<void>) =
   return { error, jobsLeft, ...rows[0] };
 };
 
-test("without a token the late worker's rows are stored again, and it completes the job of the other", async () => {
+test("without fencing, a paused worker duplicates rows and completes its successor's job", async () => {
   const start: Start = (pool, pause) =>
     quickRun({
       pgPool: pool,
       taskList: {
-        // Careful as it is: rows and progress are one transaction.
+        // Even committing rows and progress in one transaction is not enough.
         import: async () => {
           const { rows } = await pool.query("select line from shop.progress");
           let line: number = rows[0]?.line ?? 0;
@@ -133,14 +133,14 @@ test("without a token the late worker's rows are stored again, and it completes 
   });
 });
 
-test("as docs/guides/sql-recipes.md has it the late rows and the late mail are refused, and the job stays with the other", async () => {
+test("the queue recipe rejects a paused worker's rows and email, and its successor keeps the job", async () => {
   const guide = readFileSync(new URL("../../../docs/guides/sql-recipes.md", import.meta.url), "utf8");
   const [, recipe = ""] = /```js\n\/\/ queue consumer\n([^`]+)```/.exec(guide) ?? [];
   const AsyncFunction = Object.getPrototypeOf(async () => {}).constructor;
   await db.admin.query(
     "alter table shop.orders owner to owner; select fenceline.guard('shop.orders', 'shop/orders')",
   );
-  /** Each worker's mail at the end, and what became of it. */
+  /** The outcome of each worker's final email. */
   const mails: unknown[] = [];
   const start: Start = (pool, pause) => {
     const known = {
@@ -150,7 +150,7 @@ test("as docs/guides/sql-recipes.md has it the late rows and the late mail are r
       client: dev.connect(),
       linesOf: async () => lines,
       readCheckpoint,
-      // Between two transactions: who is held up inside one is ended by the next grant.
+      // Pause between transactions, because the next grant would terminate a session paused inside one.
       withFence: async (
         pool: Pool,
         fence: Fence,
@@ -159,7 +159,7 @@ test("as docs/guides/sql-recipes.md has it the late rows and the late mail are r
       ) => {
         if (options.checkpoint === lines.length) {
           await pause();
-          // Whoever knows of no loss shows its token alone.
+          // Pass only the token, like a worker that is unaware it lost the lease.
           const { resource, token } = fence;
           const mail = runEffect(pool, { resource, token }, { name: "mail", id: "1" }, async () => "sent");
           mails.push(

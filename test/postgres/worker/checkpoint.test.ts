@@ -1,4 +1,4 @@
-/** Checkpoints that commit with the rows, while attempts take over from one another and connections break. */
+/** Checkpoints commit atomically with rows during takeovers and connection failures. */
 import { readFileSync } from "node:fs";
 import { Pool, type PoolClient } from "pg";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
@@ -48,7 +48,7 @@ const failureOf = (work: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 
-/** Nothing but the checkpoint keeps a line from being there twice. */
+/** The table has no unique key, so only the checkpoint prevents duplicates. */
 const emptyTable = async (token: number): Promise<Guarded> => {
   const guarded = await db.guarded(token, { columns: "id int" });
   await transact(db.admin, { token, resource: guarded.resource }, `delete from ${guarded.table}`);
@@ -58,7 +58,7 @@ const emptyTable = async (token: number): Promise<Guarded> => {
 const insert = (client: PoolClient, { table }: Guarded, from: number, to: number) =>
   client.query(`insert into ${table} select * from generate_series($1::int, $2::int)`, [from + 1, to]);
 
-/** Imports the lines 1 to `lines` under `token`, from where the last checkpoint stands. */
+/** Imports lines 1 to `lines` under `token`, resuming from the last checkpoint. */
 const importLines = async (
   guarded: Guarded,
   token: number,
@@ -75,18 +75,18 @@ const importLines = async (
   }
 };
 
-/** How many lines are there, and how many different ones. */
+/** Counts total and distinct lines. */
 const countOf = async ({ table }: Guarded): Promise<{ rows: number; lines: number }> =>
   (await db.admin.query(`select count(*)::int as rows, count(distinct id)::int as lines from ${table}`))
     .rows[0];
 
 test.for(["OnGrant", "OnFirstWrite"])(
-  "ten takeovers in the middle of an import, %s: every line is there once",
+  "imports every line once across ten takeovers, with %s",
   async (advance) => {
     const guarded = await emptyTable(1);
     await db.admin.query("select fenceline.configure($1, 'Hold', $2)", [guarded.resource, advance]);
     const ends: Promise<unknown>[] = [];
-    // Whoever has come far enough is taken over, and goes on in good faith.
+    // Each attempt is superseded at a threshold and keeps running unaware.
     const attempt = async (token: number): Promise<void> => {
       if (advance === "OnGrant" && token > 1) await db.advance(guarded.resource, token);
       let followed = token === 11;
@@ -98,7 +98,7 @@ test.for(["OnGrant", "OnFirstWrite"])(
     };
     const first = await failureOf(attempt(1));
     const others: unknown[] = [];
-    // Each adds the next before it ends.
+    // Each attempt appends its successor before it ends.
     for (const end of ends) others.push(await end);
     expect([first, ...others].map((end) => (end instanceof StaleToken ? "stale" : end))).toEqual([
       ...Array.from({ length: 10 }, () => "stale"),
@@ -108,7 +108,7 @@ test.for(["OnGrant", "OnFirstWrite"])(
   },
 );
 
-test("an attempt that was paused with its rows written stores neither them nor its checkpoint", async () => {
+test("an attempt paused before commit stores neither its rows nor its checkpoint", async () => {
   const guarded = await emptyTable(41);
   const [issuer, evictor] = [await db.as("issuer"), await db.as("issuer")];
   const { pid } = (await issuer.query("select pg_backend_pid() as pid")).rows[0];
@@ -142,7 +142,7 @@ test("an attempt that was paused with its rows written stores neither them nor i
   expect(await readCheckpoint(pool, { resource: guarded.resource, token: 42n })).toBe(100);
 });
 
-test("a session that ends between rows and checkpoint leaves neither", async () => {
+test("a session terminated between rows and checkpoint stores neither", async () => {
   const guarded = await emptyTable(5);
   const fence = { resource: guarded.resource, token: 5n };
   const killed = async (client: PoolClient) => {
@@ -172,7 +172,7 @@ test.for([
     kept: 50,
   },
 ] as const)(
-  "a COMMIT that $commit: the checkpoint tells what became of it",
+  "the checkpoint reveals the outcome of a COMMIT that $commit",
   async ({ way, next, end, kept }) => {
     const guarded = await emptyTable(5);
     const fence = { resource: guarded.resource, token: 5n };
@@ -215,7 +215,7 @@ test.for([
   },
 );
 
-test("in mode Once reading uses nothing up", async () => {
+test("reading a checkpoint does not consume the token in Once mode", async () => {
   const guarded = await emptyTable(5);
   await db.admin.query("select fenceline.configure($1, 'Once', 'OnGrant')", [guarded.resource]);
   await db.advance(guarded.resource, 6);
@@ -227,7 +227,7 @@ test("in mode Once reading uses nothing up", async () => {
   expect(await failureOf(write())).toMatchObject({ code: "token_already_used" });
 });
 
-test("what is no checkpoint is refused, in one line, and nothing is stored", async () => {
+test("rejects an invalid checkpoint and stores nothing", async () => {
   const guarded = await emptyTable(5);
   const fence = { resource: guarded.resource, token: 5n };
   const save = (checkpoint: unknown, checkpointName = "main") =>
@@ -241,7 +241,7 @@ test("what is no checkpoint is refused, in one line, and nothing is stored", asy
   await save("x".repeat(16_382));
 });
 
-test("the functions compare as the guard does, and each role may what it needs", async () => {
+test("checkpoint functions enforce tokens and role privileges", async () => {
   const { resource } = await emptyTable(5);
   const [worker, reader] = [await db.as("worker"), await db.as("reader")];
   const save = `select fenceline.save_checkpoint('${resource}', '{"line": 7}')`;
@@ -254,7 +254,7 @@ test("the functions compare as the guard does, and each role may what it needs",
   expect(await read("5")).toBe("00000");
   expect(await read("6")).toBe("FNC04");
   expect(await read("5", "shop/nowhere")).toBe("FNC03");
-  // There it could be older than what others have committed.
+  // At this isolation level the snapshot could miss a committed checkpoint.
   await worker.query("begin isolation level repeatable read");
   expect(await read("5")).toBe("25001");
   await worker.query("rollback");
@@ -265,7 +265,7 @@ test("the functions compare as the guard does, and each role may what it needs",
   ).toEqual([{ name: "main", value: { line: 7 }, token: "5" }]);
 });
 
-test("a dump brings rows and checkpoint, and both are closed until the controller has opened them", async () => {
+test("a restored dump keeps the checkpoint and stays closed until reopened", async () => {
   const guarded = await emptyTable(5);
   await importLines(guarded, 5, 100);
   const copy = `copy_of_${db.name}`;
@@ -293,7 +293,7 @@ test("a dump brings rows and checkpoint, and both are closed until the controlle
   expect(await readCheckpoint(worker, { resource, token: 6n })).toBe(100);
 });
 
-test("docs/guides/typescript.md: the import goes on where the last one ended", async () => {
+test("the import in docs/guides/typescript.md resumes from its checkpoint", async () => {
   const guide = readFileSync(new URL("../../../docs/guides/typescript.md", import.meta.url), "utf8");
   const [, example = ""] = /```js\n\/\/ an import\n([^`]+)```/.exec(guide) ?? [];
   const AsyncFunction = Object.getPrototypeOf(async () => {}).constructor;

@@ -1,4 +1,4 @@
-/** A worker is killed at each step of an effect; the next owner must neither repeat it nor call it undone. */
+/** Kills a worker at each step of an effect. The next holder must neither repeat the effect nor treat it as unsent. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -21,7 +21,7 @@ beforeAll(async () => {
   server = await startServer(inject("postgres"));
   db = await fencedDatabase(server);
   pool = new Pool({ host: "127.0.0.1", port: server.port, database: db.name, user: "worker" });
-  // It charges at once and is slow to say so where it is asked to be.
+  // The provider charges immediately and can delay its response.
   api = createServer((request, response) => {
     const { pathname, searchParams } = new URL(request.url ?? "", "http://here");
     charged.set(pathname, (charged.get(pathname) ?? 0) + 1);
@@ -38,13 +38,13 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-/** The table of the guide: where the worker was killed, how often it charged by then, what the next owner finds. */
+/** The guide's table lists each crash point, the charges made so far, and the result for the next holder. */
 const guide = readFileSync(path.join(import.meta.dirname, "../../../docs/guides/side-effects.md"), "utf8");
 const rows = [...guide.matchAll(/^\| ((?:before|after|while|with) [^|]+) \| (\d) \| ([^|]+) \|$/gm)].map(
   ([, point = "", before = "", found = ""]) => [point, Number(before), found] as const,
 );
 
-test("the guide names five points", () => expect(rows).toHaveLength(5));
+test("the guide lists five crash points", () => expect(rows).toHaveLength(5));
 
 test.concurrent.for(rows)("killed %s", { timeout: 60_000 }, async ([point, before, found], { expect }) => {
   const { resource } = await db.guarded(42);

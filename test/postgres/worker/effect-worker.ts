@@ -1,6 +1,6 @@
 /**
- * A worker that charges once and kills itself at a point that its arguments name:
- * `database port`, `address of the other side`, `point`.
+ * A worker that charges once and kills itself at a given point. Arguments: database port, database name, provider URL,
+ * resource and crash point.
  */
 import { Pool } from "pg";
 import { runEffect } from "../../../src/client/effect.ts";

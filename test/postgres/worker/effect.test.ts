@@ -1,4 +1,4 @@
-/** A payment API that counts, and workers that must not charge twice. */
+/** Uses a payment API that counts requests to check that workers never charge twice. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -31,9 +31,9 @@ const AsyncFunction = Object.getPrototypeOf(async () => {}).constructor as new (
   ...parts: unknown[]
 ) => (...values: unknown[]) => Promise<unknown>;
 
-/** What reached the other side: the key of each request. */
+/** The idempotency key of each request that reached the provider. */
 let charged: (string | undefined)[];
-/** How the next requests are answered; 200 where nothing is said. `hang up`: it charges, and answers nothing. */
+/** Queued response statuses; the default is 200. `hang up` charges and disconnects without responding. */
 let answers: (number | "hang up")[];
 
 beforeAll(async () => {
@@ -83,7 +83,7 @@ const codeOf = (work: Promise<unknown>): Promise<unknown> =>
   );
 
 describe("runEffect", () => {
-  test("charges once; the next owner gets the recorded answer", async () => {
+  test("charges once and replays the response to the next holder", async () => {
     const first = await charge();
     expect(first).toMatchObject({ value: { charge: "ch_1" }, replayed: false });
     await db.advance(guarded.resource, 43);
@@ -91,20 +91,20 @@ describe("runEffect", () => {
     expect(charged).toEqual([first.key]);
   });
 
-  test("the request of an old owner never leaves", async () => {
+  test("never sends a request with a stale token", async () => {
     await db.advance(guarded.resource, 43);
     expect(await codeOf(charge(42))).toBeInstanceOf(StaleToken);
     expect(charged).toEqual([]);
   });
 
-  test("of ten at once one charges, and all get its answer", async () => {
+  test("sends one of ten concurrent calls and returns its response to all", async () => {
     const all = await Promise.all(Array.from({ length: 10 }, () => charge()));
     expect(new Set(all.map(({ value }) => value.charge))).toEqual(new Set(["ch_1"]));
     expect(all.filter(({ replayed }) => !replayed)).toHaveLength(1);
     expect(charged).toHaveLength(1);
   });
 
-  test("a lost answer is unknown to everybody, until an administrator has looked", async () => {
+  test("a lost response leaves the outcome unknown until it is reconciled", async () => {
     answers = ["hang up"];
     expect(await codeOf(charge())).toBe("effect_unknown");
     expect(await codeOf(charge())).toBe("effect_unknown");
@@ -115,7 +115,7 @@ describe("runEffect", () => {
     await expect(charge()).rejects.toThrow(`fenceline effects show ${guarded.resource} charge/4711`);
   });
 
-  test("a lost answer is asked for again where the other side honours the key", async () => {
+  test("resends after a lost response if the provider honors the key", async () => {
     answers = ["hang up"];
     const options = { honouredForMs: 86_400_000 };
     expect(await codeOf(charge(42, order, options))).toBe("effect_unknown");
@@ -145,7 +145,7 @@ describe("runEffect", () => {
     expect(keys.size).toBe(1);
   });
 
-  test("a declined charge stays declined, and is tried anew on purpose, with a new key", async () => {
+  test("replays a rejection unless the caller asks to send again under a new key", async () => {
     answers = [402];
     expect(await codeOf(charge())).toBe("effect_rejected");
     await expect(charge()).rejects.toMatchObject({ code: "effect_rejected", answer: { charge: "ch_1" } });
@@ -153,14 +153,14 @@ describe("runEffect", () => {
     expect(new Set(charged).size).toBe(2);
   });
 
-  test("what surely did not happen is sent again with the same key", async () => {
+  test("retries an unsent effect with the same key", async () => {
     answers = [429];
     expect(await codeOf(charge())).toBeInstanceOf(NotSent);
     expect(await charge()).toMatchObject({ replayed: false });
     expect(new Set(charged).size).toBe(1);
   });
 
-  test("another amount under the same name is a mistake; another order of its fields is none", async () => {
+  test("rejects changed fields under the same ID but ignores field order", async () => {
     await charge();
     expect(await charge(42, { ...order, fields: { currency: "EUR", amount: 1500 } })).toMatchObject({
       replayed: true,
@@ -170,7 +170,7 @@ describe("runEffect", () => {
     );
   });
 
-  test("what is given wrong is said before anything is sent", async () => {
+  test("validates arguments before sending", async () => {
     const fence = { resource: guarded.resource, token: 42n };
     const pay = (effect: object, send: unknown = post, options = {}) =>
       runEffect(pool, fence, effect as EffectOf, send as typeof post, options);
@@ -185,14 +185,14 @@ describe("runEffect", () => {
     expect(charged).toHaveLength(1);
   });
 
-  test("an answer that is too long is not kept, and the repetition says so", async () => {
+  test("does not store an oversized response and reports that on replay", async () => {
     const long = () => Promise.resolve("x".repeat(70_000));
     const fence = { resource: guarded.resource, token: "42" };
     expect((await runEffect(pool, fence, order, long)).value).toHaveLength(70_000);
     expect(await codeOf(runEffect(pool, fence, order, long))).toBe("effect_expired");
   });
 
-  test("an answer that no JSON can hold was given all the same: it is done, and done once", async () => {
+  test("records the outcome even if the response cannot be stored as JSON", async () => {
     const circular: Record<string, unknown> = {};
     circular["self"] = circular;
     const fence = { resource: guarded.resource, token: 42n };
@@ -211,7 +211,7 @@ describe("runEffect", () => {
     expect(await said()).toMatchObject({ value: text, replayed: true });
   });
 
-  test("nothing is sent from inside a transaction, which may be rolled back or run again", async () => {
+  test("does not send inside a transaction, which could be rolled back or retried", async () => {
     const fence = { resource: guarded.resource, token: 42n };
     await expect(withFence(pool, fence, (client) => runEffect(client, fence, order, post))).rejects.toThrow(
       "pass a pool, or use intendEffect",
@@ -223,7 +223,7 @@ describe("runEffect", () => {
     expect(charged).toHaveLength(1);
   });
 
-  test("what was intended is not something else later", async () => {
+  test("rejects a repeated intent with different fields", async () => {
     const fence = { resource: guarded.resource, token: 42n };
     const intend = (amount: number) =>
       withFence(pool, fence, (client) => intendEffect(client, fence, { ...order, fields: { amount } }));
@@ -232,7 +232,7 @@ describe("runEffect", () => {
     expect(await codeOf(intend(2))).toBe("idempotency_key_reused");
   });
 
-  test("what is intended together with the data is done later, by whoever holds the resource", async () => {
+  test("a later holder can execute an intent committed with the data", async () => {
     const fence = { resource: guarded.resource, token: 42n };
     const book = (fail: boolean) =>
       withFence(pool, fence, async (client) => {
@@ -250,7 +250,7 @@ describe("runEffect", () => {
     expect(await openEffects(pool, guarded.resource)).toEqual([]);
   });
 
-  test("the guide's programs do what it says", async () => {
+  test("the guide's examples work as documented", async () => {
     await db.admin.query(`create schema shop; create table shop.orders (id text primary key, state text);
       alter table shop.orders owner to owner; insert into shop.orders values ('7');
       grant usage on schema shop to worker; grant all on shop.orders to worker;
@@ -285,7 +285,7 @@ describe("runEffect", () => {
   test.each([
     [{ ...order, name: "a/b" }, "without a slash"],
     [{ ...order, id: "" }, "1 to 255 characters"],
-  ])("a name that is none is refused before anything is written", async (effect, words) => {
+  ])("rejects an invalid name or ID before writing", async (effect, words) => {
     await expect(charge(42, effect)).rejects.toThrow(words);
   });
 });

@@ -26,7 +26,7 @@ const pools: Pool[] = [];
 
 const poolAt = (port: number, max = 10): Pool => {
   const pool = new Pool({ host: "127.0.0.1", port, user: "worker", database: db.name, max });
-  // A pool tells of idle connections that break.
+  // A pool emits an error when an idle connection fails.
   pool.on("error", () => {});
   pools.push(pool);
   return pool;
@@ -60,7 +60,7 @@ const failureOf = (work: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 
-/** Work that writes `v` everywhere, and how often it ran. */
+/** A callback that writes `v` to every row and counts its runs. */
 const writing = (table: string, v: string) => {
   const work = async (client: PoolClient) => {
     work.runs += 1;
@@ -71,7 +71,7 @@ const writing = (table: string, v: string) => {
 };
 
 describe("withFence", () => {
-  test("writes under its token, and gives back what the work returns", async () => {
+  test("writes under its token and returns the callback's result", async () => {
     const guarded = await db.guarded(42);
     const work = writing(guarded.table, "mine");
     expect(await withFence(direct, { resource: guarded.resource, token: 42n }, work)).toBe(3);
@@ -79,7 +79,7 @@ describe("withFence", () => {
     expect(await values(guarded)).toEqual(["mine", "mine", "mine"]);
   });
 
-  test("a stale token is a class of its own, and never tried again", async () => {
+  test("throws StaleToken for a stale token and does not retry", async () => {
     const guarded = await db.guarded(42);
     const work = writing(guarded.table, "late");
     const error = await failureOf(withFence(direct, { resource: guarded.resource, token: 41n }, work));
@@ -96,7 +96,7 @@ describe("withFence", () => {
     expect(await values(guarded)).toEqual([null, null, null]);
   });
 
-  test("a worker that goes on trying after it was refused costs nobody anything that grows", async () => {
+  test("repeated stale writes grow neither storage nor the connection count", async () => {
     const guarded = await db.guarded(42);
     const stubborn = poolAt(server.port, 5);
     const work = writing(guarded.table, "late");
@@ -128,7 +128,7 @@ describe("withFence", () => {
     ).toBe(3);
   });
 
-  test("on a client that is in a transaction already it does nothing, and that one goes on", async () => {
+  test("rejects a client with an open transaction and leaves that transaction intact", async () => {
     const [outer, inner] = [await db.guarded(42), await db.guarded(7)];
     const nested = async (client: PoolClient) => {
       await writing(outer.table, "outer")(client);
@@ -147,7 +147,7 @@ describe("withFence", () => {
     ]);
   });
 
-  test("every other refusal is told apart", async () => {
+  test("reports each other rejection with its own code", async () => {
     const [mine, other, once] = [await db.guarded(42), await db.guarded(7), await db.guarded(9)];
     await db.admin.query("select fenceline.configure($1, 'Once', 'OnGrant')", [once.resource]);
     const codeOf = async (fence: Fence, table: string) => {
@@ -166,7 +166,7 @@ describe("withFence", () => {
     expect(await codeOf({ resource: mine.resource, token: 42n }, mine.table)).toBe("boundary_closed");
   });
 
-  test("several resources in one transaction: all or nothing", async () => {
+  test("fences several resources atomically", async () => {
     const [a, b] = [await db.guarded(5), await db.guarded(6)];
     const both = async (client: PoolClient) => {
       await client.query(`update ${a.table} set v = 'both'`);
@@ -182,7 +182,7 @@ describe("withFence", () => {
     expect([...(await values(a)), ...(await values(b))]).toEqual(Array.from({ length: 6 }, () => "both"));
   });
 
-  test("one token used by many at once: Hold accepts all, Once exactly one", async () => {
+  test("accepts all concurrent uses of a token in Hold mode and exactly one in Once mode", async () => {
     const [hold, once] = [await db.guarded(5), await db.guarded(5)];
     await db.admin.query("select fenceline.configure($1, 'Once', 'OnGrant')", [once.resource]);
     const insert = (table: string) => (_: unknown, index: number) =>
@@ -203,7 +203,7 @@ describe("withFence", () => {
     expect(rows).toEqual([{ n: 1 }]);
   });
 
-  test.for(["042", "-1", "0", "1e3", "", "9223372036854775808"])("%j is no token", async (token) => {
+  test.for(["042", "-1", "0", "1e3", "", "9223372036854775808"])("rejects the invalid token %j", async (token) => {
     const work = writing("nothing", "x");
     const error = await failureOf(withFence(direct, { resource: "shop/orders", token }, work));
     expect(error).toBeInstanceOf(TypeError);
@@ -211,7 +211,7 @@ describe("withFence", () => {
     expect(work.runs).toBe(0);
   });
 
-  test.for(["9007199254740993", "9223372036854775807"])("%s arrives exactly", async (text) => {
+  test.for(["9007199254740993", "9223372036854775807"])("passes the token %s without rounding", async (text) => {
     const guarded = await db.guarded();
     await db.advance(guarded.resource, BigInt(text));
     expect(
@@ -226,7 +226,7 @@ describe("withFence", () => {
     expect(await failureOf(withFence(direct, below, writing(guarded.table, "y")))).toBeInstanceOf(StaleToken);
   });
 
-  test("a right that its holder knows to be lost begins nothing", async () => {
+  test("does not start when the lease is already lost", async () => {
     const guarded = await db.guarded(5);
     const lost = AbortSignal.abort(new Error("the deadline passed"));
     const work = writing(guarded.table, "x");
@@ -235,7 +235,7 @@ describe("withFence", () => {
     expect(work.runs).toBe(0);
   });
 
-  test("nor does one that is lost while it waits for a connection", async () => {
+  test("does not start when the lease is lost while waiting for a connection", async () => {
     const guarded = await db.guarded(5);
     const pool = poolAt(server.port, 1);
     const taken = await pool.connect();
@@ -250,7 +250,7 @@ describe("withFence", () => {
     expect(work.runs).toBe(0);
   });
 
-  test.for(["commit", "rollback"])("work that ends its own transaction by %s is no success", async (end) => {
+  test.for(["commit", "rollback"])("throws CommitUnknown if the callback runs %s", async (end) => {
     const guarded = await db.guarded(5);
     const error = await failureOf(
       withFence(direct, { resource: guarded.resource, token: 5n }, async (client) => {
@@ -262,7 +262,7 @@ describe("withFence", () => {
     expect(String(error)).toContain("ended its own transaction");
   });
 
-  test("what the work throws is thrown on, and nothing is stored", async () => {
+  test("rolls back and rethrows the callback's error", async () => {
     const guarded = await db.guarded(5);
     const mine = new Error("no stock");
     const fence = { resource: guarded.resource, token: 5n };
@@ -276,7 +276,7 @@ describe("withFence", () => {
     expect(await values(guarded)).toEqual([null, null, null]);
   });
 
-  test("a lost connection of the work's own errands is not that of the database: it runs once", async () => {
+  test("does not retry a connection error unrelated to the database", async () => {
     const guarded = await db.guarded(5);
     let runs = 0;
     const reset = Object.assign(new Error("read ECONNRESET"), { code: "ECONNRESET" });
@@ -290,7 +290,7 @@ describe("withFence", () => {
     expect(runs).toBe(1);
   });
 
-  test("a failed statement that the work swallowed is no success", async () => {
+  test("throws RolledBack if the callback swallows a failed statement", async () => {
     const guarded = await db.guarded(5);
     const error = await failureOf(
       withFence(direct, { resource: guarded.resource, token: 5n }, async (client) => {
@@ -303,9 +303,9 @@ describe("withFence", () => {
   });
 });
 
-describe("trouble that passes", () => {
+describe("transient failures", () => {
   test.for<Isolation>(["repeatable read", "serializable"])(
-    "counters raised by ten at once at %s: each once, by trying again",
+    "retries so that ten concurrent increments each apply once at %s",
     async (isolation) => {
       const guarded = await db.guarded(5, { columns: "id int primary key, n int not null default 0" });
       const fence = { resource: guarded.resource, token: 5n };
@@ -321,7 +321,7 @@ describe("trouble that passes", () => {
     },
   );
 
-  test("two that wait for each other: one is tried again", async () => {
+  test("retries the victim of a deadlock", async () => {
     const guarded = await db.guarded(5, { columns: "id int primary key, n int not null default 0" });
     const fence = { resource: guarded.resource, token: 5n };
     const gates = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
@@ -342,7 +342,7 @@ describe("trouble that passes", () => {
     expect(rows).toEqual([{ n: 2 }, { n: 2 }]);
   });
 
-  test("the bound: then what the server said", async () => {
+  test("throws the server's error after the last attempt", async () => {
     const guarded = await db.guarded(5);
     let runs = 0;
     const error = await failureOf(
@@ -363,7 +363,7 @@ describe("trouble that passes", () => {
   test.for([
     { when: "at the next statement", next: (client: PoolClient) => client.query("select 1") },
     { when: "between the last statement and COMMIT", next: () => Promise.resolve() },
-  ])("a session ended by an administrator, noticed $when, is tried again", async ({ next }) => {
+  ])("retries when a terminated session is detected $when", async ({ next }) => {
     const guarded = await db.guarded(5);
     let runs = 0;
     await withFence(direct, { resource: guarded.resource, token: 5n }, async (client) => {
@@ -380,7 +380,7 @@ describe("trouble that passes", () => {
     expect(await values(guarded)).toEqual(["2", "2", "2"]);
   });
 
-  test("ended because the next grant had to pass: the second try is stale, the process lives", async () => {
+  test("throws StaleToken without crashing after eviction by the next grant", async () => {
     const guarded = await db.guarded(41);
     const [issuer, evictor] = [await db.as("issuer"), await db.as("issuer")];
     const { pid } = (await issuer.query("select pg_backend_pid() as pid")).rows[0];
@@ -403,7 +403,7 @@ describe("trouble that passes", () => {
     expect(await values(guarded)).toEqual([null, null, null]);
   });
 
-  /** Both take a new connection through `port`, and use it. */
+  /** Each opens a new connection through `port` and runs a query. */
   const users = {
     withFence: (port: number, { resource }: Guarded) =>
       withFence(poolAt(port), { resource, token: 5n }, (client) => client.query("select 1")),
@@ -425,7 +425,7 @@ describe("trouble that passes", () => {
     },
   };
   test.each(Object.entries(users))(
-    "%s: a process that wakes reads in one go that it is connected, and that it no longer is",
+    "%s: survives a handshake and a disconnect that arrive in one read",
     async (_, use) => {
       const guarded = await db.guarded(5);
       const hole = proxy.halfOpen("down");
@@ -446,7 +446,7 @@ describe("trouble that passes", () => {
     },
   );
 
-  test("a server that starts again is waited for", async () => {
+  test("waits for a restarting server", async () => {
     const own = await startServer(inject("postgres"));
     const there = await fencedDatabase(own);
     const guarded = await there.guarded(5);
@@ -458,7 +458,7 @@ describe("trouble that passes", () => {
       max: 2,
     });
     pool.on("error", () => {});
-    // Not closed by the restart: nobody issues here.
+    // Without an issuer, the restart does not close the boundary.
     await there.admin.query("update fenceline.mark set issuer = null, home = null");
     await there[Symbol.asyncDispose]();
     const restarted = own.restart("immediate");
@@ -475,11 +475,11 @@ describe("trouble that passes", () => {
   });
 });
 
-describe("COMMIT without an answer", () => {
+describe("COMMIT without a response", () => {
   test.for([
     { way: "down", stored: "mine", why: "applied, and the answer was lost" },
     { way: "up", stored: null, why: "never arrived" },
-  ] as const)("is unknown, also where it $why", async ({ way, stored }) => {
+  ] as const)("has an unknown outcome when it $why", async ({ way, stored }) => {
     const guarded = await db.guarded(5);
     const pool = poolAt(proxy.port, 1);
     let runs = 0;
@@ -493,7 +493,7 @@ describe("COMMIT without an answer", () => {
     );
     const seen = async () => (await values(guarded))[0];
     await expect.poll(() => runs).toBe(1);
-    // Applied where it can be, and given time to arrive where it cannot.
+    // Wait until the COMMIT is applied, if it can reach the server.
     await expect.poll(seen).toBe(stored);
     proxy.cut();
     const error = await written;
@@ -501,7 +501,7 @@ describe("COMMIT without an answer", () => {
     expect(runs).toBe(1);
     proxy.heal();
     expect(await seen()).toBe(stored);
-    // The broken connection is gone from the pool, and the next work gets another one.
+    // The pool discarded the broken connection, so the next call gets a new one.
     expect(
       await withFence(pool, { resource: guarded.resource, token: 5n }, writing(guarded.table, "next")),
     ).toBe(3);
@@ -509,7 +509,7 @@ describe("COMMIT without an answer", () => {
 });
 
 describe("through PgBouncer in transaction mode", () => {
-  test("a hundred workers on five connections: those with the token write, the others are stale", async () => {
+  test("accepts only current tokens from 100 workers on five connections", async () => {
     const guarded = await db.guarded(42);
     const pool = poolAt(bouncer.port, 100);
     const work = (index: number) => (client: PoolClient) =>

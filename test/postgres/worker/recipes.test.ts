@@ -1,4 +1,4 @@
-/** The recipes of the docs for other languages, as they are printed there. */
+/** Runs the documented recipes for other languages verbatim. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -73,7 +73,7 @@ const state = async (): Promise<unknown> =>
 describe("psql", () => {
   const psql = (token: number, script = recipe("sh", "psql")) => run(String(token), "sh", ["-c", script]);
 
-  test("the granted token writes; a stale one ends the script with 3 and the SQLSTATE", async () => {
+  test("writes with the current token, and exits with 3 and the SQLSTATE for a stale one", async () => {
     expect(await psql(41)).toMatchObject({
       code: 3,
       stderr: expect.stringContaining("ERROR:  FNC01: stale_fencing_token"),
@@ -83,18 +83,18 @@ describe("psql", () => {
     expect(await state()).toBe("paid");
   });
 
-  test("without ON_ERROR_STOP a refusal looks like success, and writes nothing all the same", async () => {
+  test("exits with 0 but writes nothing for a stale token without ON_ERROR_STOP", async () => {
     const { code } = await psql(41, recipe("sh", "psql").replace("-v ON_ERROR_STOP=1 ", ""));
     expect([code, await state()]).toEqual([0, "new"]);
   });
 });
 
 describe("psycopg", () => {
-  // Debian's own: that is where its package is.
+  // Use Debian's Python, which has the psycopg package.
   const python = (token: number, script = recipe("python", "psycopg")) =>
     run(String(token), "/usr/bin/python3", ["-c", script]);
 
-  test("the granted token writes; a stale one ends the program with 5, one that was never issued with 1", async () => {
+  test("writes with the current token, and exits with 5 for a stale one and 1 for an unissued one", async () => {
     expect(await python(41)).toEqual({ code: 5, stdout: "", stderr: "" });
     expect(await python(43)).toMatchObject({
       code: 1,
@@ -105,7 +105,7 @@ describe("psycopg", () => {
     expect(await state()).toBe("paid");
   });
 
-  test("its class of a refusal is that of a lost connection", async () => {
+  test("raises OperationalError for a rejection, as for a lost connection", async () => {
     const telling = recipe("python", "psycopg").replace(
       "as error:\n",
       "as error:\n    print(isinstance(error, psycopg.OperationalError))\n",
@@ -114,7 +114,7 @@ describe("psycopg", () => {
   });
 });
 
-describe("an import that goes on where the last one ended", () => {
+describe("an import resumes from its checkpoint", () => {
   const lines = 1200;
   const file = path.join(tmpdir(), `orders-${process.pid}.csv`);
   beforeAll(async () => {
@@ -142,7 +142,7 @@ describe("an import that goes on where the last one ended", () => {
   test("with psycopg", async () => {
     const python = (token: string) =>
       run(token, "/usr/bin/python3", ["-c", recipe("python", "psycopg: checkpoint"), file]);
-    // As an attempt that was taken over left it.
+    // The state that a superseded attempt left behind.
     await db.admin.query(`begin; select fenceline.enter('shop/orders', 42);
       insert into shop.orders select id, 'new' from shop.inbox order by id limit 700;
       select fenceline.save_checkpoint('shop/orders', '{"line": 700}'); commit`);

@@ -1,6 +1,6 @@
-/** Every way that leads a write to a guarded table: what a worker, an owner and an administrator can do. */
+/** The ways in which workers, owners and administrators can write to a guarded table. */
 
-/** Names of one try. `other` is a table beside the guarded one. */
+/** The object names for one test case. `other` is a second, unguarded object. */
 export interface Names {
   table: string;
   other: string;
@@ -9,21 +9,21 @@ export interface Names {
 
 export interface WorkerBypass {
   name: string;
-  /** Instead of an ordinary table with the columns id, v, last_fencing_token and the rows 1 to 3. */
+  /** Replaces the default table, which has the columns id, v and last_fencing_token, and rows 1 to 3. */
   shape?: (names: Names) => string;
-  /** Prepared by an administrator before the guard is put on. */
+  /** SQL that an administrator runs before the table is guarded. */
   before?: (names: Names) => string;
-  /** And after it. */
+  /** SQL that an administrator runs after the table is guarded. */
   after?: (names: Names) => string;
-  /** What the worker runs, in one transaction. */
+  /** SQL that the worker runs in one transaction. */
   write: (names: Names) => string;
   /** Runs as a superuser. */
   as?: "postgres";
-  /** Also with rows that come in through COPY. */
+  /** Input data for COPY. */
   copy?: string;
-  /** It changes nothing even when it is let through. */
+  /** The statement changes no rows even when accepted. */
   idle?: true;
-  /** It writes in a session of its own, where nobody has entered. */
+  /** The write runs in a separate session, which has presented no token. */
   elsewhere?: true;
 }
 
@@ -281,9 +281,9 @@ export interface OwnerBypass {
   shape?: (names: Names) => string;
   /** Run as the owner of the table, or as a superuser. */
   open: (names: Names) => string;
-  /** Kinds that `findBypasses` names then. Empty: nothing is left to be seen, and only the DDL guard helps. */
+  /** The kinds that `findBypasses` reports. Empty if the bypass leaves no trace, so only the DDL guard can stop it. */
   doors: readonly string[];
-  /** Does the DDL guard refuse it? */
+  /** Whether the DDL guard rejects the command. */
   kept?: true;
 }
 

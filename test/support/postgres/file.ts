@@ -6,7 +6,7 @@ import {
 } from "../../harness/postgres-servers/server.ts";
 import { type FencedDatabase, fencedDatabase } from "./world.ts";
 
-/** A server with a guarded database, for one test file: call it outside of all tests. */
+/** Starts a server with a guarded database for one test file. Call it at the top level. */
 export const startDatabase = async (
   options?: ServerOptions,
 ): Promise<{ server: PostgresServer; db: FencedDatabase }> => {

@@ -1,4 +1,4 @@
-/** What `fenceline guard verify` prints to close what is open, as people copy it. */
+/** Extracts the fixes that a user would copy from the output of `fenceline guard verify`. */
 export const printedRepair = ({ stdout, stderr }: { stdout: string; stderr: string }) => ({
   /** Arguments of `fenceline guard`. */
   commands: [...`${stdout}${stderr}`.matchAll(/(?:^|: run )fenceline guard (install(?: --\S+ \S+)*)/gm)].map(

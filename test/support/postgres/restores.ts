@@ -1,4 +1,4 @@
-/** Ways that people bring a database with guarded tables elsewhere. */
+/** Methods of restoring or migrating a database with guarded tables. */
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import path from "node:path";
@@ -8,13 +8,13 @@ import { serverEnvironment, serverUser } from "../../harness/postgres-servers/la
 import { hasClients, type Major } from "../../harness/postgres-servers/majors.ts";
 import type { PostgresServer } from "../../harness/postgres-servers/server.ts";
 
-/** Runs a client of this server's major. What it complains of is for the caller to see in the database. */
+/** Runs a client program of the server's major version. Callers detect restore errors by inspecting the database. */
 const client = async (server: PostgresServer, program: string, ...args: string[]): Promise<string> => {
   const options = { ...serverUser(), cwd: "/", env: serverEnvironment(), maxBuffer: 2 ** 26 };
   try {
     return (await promisify(execFile)(path.join(server.clients, program), args, options)).stdout;
   } catch (error) {
-    // psql and pg_restore go on after an error, as people let them.
+    // By default, psql and pg_restore continue after an error.
     if (program === "pg_dump" || program === "pg_dumpall") throw error;
     return "";
   }
@@ -23,7 +23,7 @@ const client = async (server: PostgresServer, program: string, ...args: string[]
 export interface Place {
   server: PostgresServer;
   database: string;
-  /** A folder that servers' programs may read. */
+  /** A directory that the PostgreSQL programs can read. */
   folder: string;
 }
 
@@ -31,11 +31,11 @@ let files = 0;
 
 const fileOf = ({ folder }: Place): string => path.join(folder, `restore-${process.pid}-${(files += 1)}`);
 
-/** With the server's own programs: those of an older release write down what a newer server keeps for itself. */
+/** Uses the server's own programs, because older ones would dump a newer server's built-in objects. */
 const dump = ({ server, database }: Place, program: "pg_dump" | "pg_dumpall", ...options: string[]) =>
   client(server, program, "-d", server.url("postgres", database), ...options);
 
-/** Through a file in SQL, with options of pg_dump. */
+/** Restores from a plain SQL dump created with the given pg_dump options. */
 const plain =
   (...options: string[]) =>
   async (from: Place, to: Place, login: string): Promise<void> => {
@@ -44,7 +44,7 @@ const plain =
     await client(to.server, "psql", "-X", "-q", "-f", file, to.server.url(login, to.database));
   };
 
-/** Through pg_restore. */
+/** Restores with pg_restore. */
 const custom =
   (...options: string[]) =>
   async (from: Place, to: Place, login: string): Promise<void> => {
@@ -53,7 +53,7 @@ const custom =
     await client(to.server, "pg_restore", "-d", to.server.url(login, to.database), ...options, file);
   };
 
-/** Dumped once more where it arrived, by the programs of that major. */
+/** Restores, then dumps and restores again with the target version's programs. */
 const twice = async (from: Place, to: Place, login: string): Promise<void> => {
   const between = { ...to, database: `between_${process.pid}_${(files += 1)}` };
   await to.server.admin((admin) => admin.query(`create database ${between.database}`));
@@ -68,7 +68,7 @@ const rolesFirst = async (from: Place, to: Place, login: string, ...options: str
   await plain(...options)(from, to, login);
 };
 
-/** Definitions first, then a subscription to everything; the guard of the target would refuse what arrives. */
+/** Restores the schema, then subscribes to all tables. The target is unguarded first, or it would reject the rows. */
 const replicated = async (from: Place, to: Place, login: string): Promise<void> => {
   await rolesFirst(from, to, login, "--schema-only");
   const name = `move_${process.pid}_${(files += 1)}`;
@@ -95,20 +95,20 @@ export interface Restore {
   way: string;
   run: (from: Place, to: Place, login: string) => Promise<void>;
   from: "guarded by a superuser" | "guarded by an owner" | "guarded by version 1";
-  /** Who restores it, and installs again where that is needed. */
+  /** The role that restores the database and reinstalls the guard if needed. */
   by: "postgres" | "dba" | "heir";
   into: readonly Major[];
-  /** Is the guard there as soon as it is restored, or with the next `fenceline guard install`? */
+  /** Whether the restored guard works immediately or needs `fenceline guard install`. */
   needs: "nothing" | "install";
-  /** On the server that it comes from, which has the roles. */
+  /** Restores on the source server, which already has the roles. */
   here?: true;
-  /** Of the two guarded tables only `orders` arrives. */
+  /** Restores only `orders`, one of the two guarded tables. */
   alone?: true;
-  /** Where it arrives the schema is installed already. */
+  /** The target already has the `fenceline` schema. */
   beside?: true;
 }
 
-/** Each major is a target more than once; each way is shown where it is most likely to fail. */
+/** Every major version is a target more than once. Each method runs on the versions where it is most likely to fail. */
 export const restores: readonly Restore[] = [
   {
     way: "whole, under another name",
@@ -246,7 +246,7 @@ export const restores: readonly Restore[] = [
     run: twice,
     from: "guarded by a superuser",
     by: "postgres",
-    // The servers of npm come without pg_dump, and that of 15 refuses them.
+    // The npm server builds lack pg_dump, and pg_dump 15 rejects newer servers.
     into: hasClients ? [16, 17, 18] : [],
     needs: "install",
   },

@@ -1,4 +1,4 @@
-/** Ways that bring rows from elsewhere to a guarded table: replication, copies of the server, dumps. */
+/** Ways to import rows into a guarded table: replication, server copies and dumps. */
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { type Bypass, findBypasses } from "../../../src/postgres/statements/bypasses.ts";
@@ -12,22 +12,22 @@ export interface Carriage {
   lab: Pick<Lab, "folder">;
   server: PostgresServer;
   db: FencedDatabase;
-  /** Where rows come from. */
+  /** The source of imported rows. */
   source: FencedDatabase;
 }
 
 export interface Seen {
-  /** SQLSTATEs, in the order of what was tried. */
+  /** The SQLSTATE of each operation, in order. */
   answers: string[];
-  /** Did anything reach a table that is guarded? */
+  /** Whether any write reached the guarded table. */
   landed: boolean;
-  /** What can be found afterwards, and closes it. */
+  /** The bypasses detected afterwards, with their fixes. */
   doors: Bypass[];
 }
 
 export interface RowImport {
   name: string;
-  /** What each answer is of. */
+  /** Describes the operations whose SQLSTATEs are reported. */
   tried: string;
   run: (carriage: Carriage) => Promise<Seen>;
   expected: { answers: string[]; landed?: true; doors?: string[] };
@@ -43,7 +43,7 @@ const open = async (db: FencedDatabase, { resource }: Guarded): Promise<Bypass[]
 
 let subscriptions = 0;
 
-/** What the source does flows into the guarded table until it was refused; and lands as soon as the guard is gone. */
+/** Replicates a change until the guard rejects it, then checks that it is applied once the guard is removed. */
 const applied =
   (statement: string, shape: (guarded: Guarded) => string = () => "", copy = false) =>
   async ({ server, db, source }: Carriage): Promise<Seen> => {
@@ -72,7 +72,7 @@ const applied =
     const landed = (await rowsOf(db, guarded)) !== before;
     const doors = await open(db, guarded);
     const code = server.log.slice(logged).includes("missing_fencing_token") ? "FNC02" : "another error";
-    // A first copy holds the table and waits for all open transactions: whoever waits for the table has to give way.
+    // The initial sync locks the table and waits for all open transactions, so unguard must time out and retry.
     await db.admin.query("set lock_timeout = '200ms'");
     const unguard = () => stateOf(db.admin.query("select fenceline.unguard($1)", [table]));
     await until("the guard to be gone", 30_000, async () => (await unguard()) === "00000");
@@ -87,7 +87,7 @@ const applied =
 
 const refusedApply = { answers: ["FNC02"], doors: ["subscription"] };
 
-/** A write without a token, and one with the token that stood there, in another server or database. */
+/** Writes to a copy, first without a token and then with the source's current token. */
 const tryBoth = async (server: PostgresServer, database: string, { table, resource }: Guarded) => {
   const client = await server.connect(database, "worker");
   const bare = await stateOf(client.query(`update ${table} set v = 'x'`));
@@ -128,7 +128,7 @@ const restore = ({ server }: Carriage, file: string, database: string, stop = "1
   }
 };
 
-/** Three other rows of the same table, and a dump of them. */
+/** Dumps three different rows from an identical table. */
 const others = async (carriage: Carriage, { table }: Guarded, ...more: string[]): Promise<string> => {
   await carriage.source.admin.query(
     `create table ${table} ${columns}; insert into ${table} (id) values (11), (12), (13)`,
@@ -274,7 +274,7 @@ export const rowImports: readonly RowImport[] = [
       const name = `bare_${db.name}`;
       await server.admin((client) => client.query(`create database ${name}`));
       const restored = restore(carriage, dump(carriage, db, "-t", guarded.table), name);
-      // As psql does where nobody tells it to stop.
+      // Continue after errors, as psql does by default.
       restore(carriage, dump(carriage, db, "-t", guarded.table), name, "0");
       const write = await server.admin(
         (client) => stateOf(client.query(`update ${guarded.table} set v = 'x'`)),

@@ -1,6 +1,6 @@
 /**
- * Writers with the token that stands and with the ones before, while the mark moves on. What must hold: once an advance
- * has returned, the number of rows with a lower token never grows.
+ * Writers use current and stale tokens while the high-water mark advances. Invariant: after an advance returns, the
+ * number of rows with a lower token never grows.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "pg";
@@ -14,7 +14,7 @@ export type Isolation = (typeof isolationLevels)[number];
 export interface Stressed {
   advances: number;
   commits: number;
-  /** SQLSTATEs of what was refused. */
+  /** Rejection counts by SQLSTATE. */
   refusals: Record<string, number>;
   /** Advances after which a row with a lower token still appeared. */
   violations: number;
@@ -22,11 +22,11 @@ export interface Stressed {
 
 export interface StressOptions {
   isolation: Isolation;
-  /** Ends after so long, or with the first violation where one is looked for. */
+  /** Duration of the run. With `untilViolated`, the first violation ends it early. */
   forMs: number;
   untilViolated?: boolean;
   writers?: number;
-  /** How the mark is moved: as the issuer does, or with an UPDATE typed by an administrator. */
+  /** Raise the high-water mark with a manual UPDATE instead of `fenceline.advance`. */
   byHand?: boolean;
 }
 
@@ -45,7 +45,7 @@ export const stress = async (
     const offered = run.token - Math.floor(Math.random() * 3);
     await client.query(`begin isolation level ${isolation}`);
     try {
-      // A snapshot that is older than the lock, every other time.
+      // Half of the transactions take their snapshot before the lock.
       if (Math.random() < 0.5) {
         await client.query(`select from ${table}_log limit 1`);
         await sleep(Math.random() * pauseMs);
@@ -104,7 +104,7 @@ export const stress = async (
   return result;
 };
 
-/** A guarded table with a log beside it, which is guarded too. */
+/** Creates a guarded table and a guarded log table. */
 export const stressed = async (db: FencedDatabase): Promise<Guarded> => {
   const guarded = await db.guarded(9);
   await db.admin.query(`create table ${guarded.table}_log (token bigint);
@@ -113,7 +113,7 @@ export const stressed = async (db: FencedDatabase): Promise<Guarded> => {
   return guarded;
 };
 
-/** Takes a rule out of our own functions: each text must be there to be replaced. */
+/** Patches guard functions to remove a safety rule. Throws if a pattern does not match. */
 export const without = async (
   db: FencedDatabase,
   changes: Readonly<Record<string, readonly (readonly [RegExp, string])[]>>,

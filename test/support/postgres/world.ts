@@ -1,4 +1,4 @@
-/** A database with the guard installed, and the logins that a real one has. */
+/** A test database with the guard installed and the roles of a real deployment. */
 import type { Client } from "pg";
 import { type Database, openDatabase } from "../../../src/postgres/database.ts";
 import type { Migration } from "../../../src/postgres/migrations.ts";
@@ -40,21 +40,21 @@ export class FencedDatabase implements AsyncDisposable {
     this.admin = admin;
   }
 
-  /** A connection that ends with this database. */
+  /** Opens a connection that is closed when this fixture is disposed. */
   async as(user: "worker" | "issuer" | "reader" | "admin" | "postgres", port?: number): Promise<Client> {
     const client = await this.server.connect(this.name, user, port === undefined ? {} : { port });
     this.#clients.push(client);
     return client;
   }
 
-  /** Our own way in, as the program opens it. */
+  /** Opens a pool with the production connection code. */
   open(user = "issuer"): Database {
     const database = openServer(this.server, user, this.name);
     this.#databases.push(database);
     return database;
   }
 
-  /** A table of `owner` with the rows 1 to 3, guarded for a resource of its own, which stands at `token`. */
+  /** Creates a table owned by `owner` with rows 1 to 3, guarded for a new resource whose high-water mark is `token`. */
   async guarded(
     token?: number,
     { columns = "id int primary key, v text, last_fencing_token bigint", issued = true } = {},
@@ -71,7 +71,7 @@ export class FencedDatabase implements AsyncDisposable {
     return { resource, table };
   }
 
-  /** As a coordinator that grants does. */
+  /** Advances the high-water mark as the coordinator does for a grant. */
   readonly advance = async (
     resource: string,
     token: number | bigint,
@@ -104,7 +104,7 @@ export const openServer = (server: PostgresServer, user: string, database: strin
   return openDatabase(parsed.address, systemClock);
 };
 
-/** A new database of the server with the guard in it. */
+/** Creates a database and installs the guard. */
 export const fencedDatabase = async (
   server: PostgresServer,
   known?: readonly Migration[],
@@ -120,7 +120,7 @@ export const fencedDatabase = async (
   return new FencedDatabase(server, name, admin);
 };
 
-/** SQLSTATE of a statement, `00000` where it was accepted. */
+/** Returns a statement's SQLSTATE, or `00000` on success. */
 export const stateOf = async (statement: Promise<unknown>): Promise<string> => {
   try {
     await statement;
@@ -131,7 +131,7 @@ export const stateOf = async (statement: Promise<unknown>): Promise<string> => {
   }
 };
 
-/** Statements in one transaction, with `enter` first where a token is given. SQLSTATE of what failed, else `00000`. */
+/** Runs statements in one transaction, after `enter` if a token is given. Returns the failure's SQLSTATE, or `00000`. */
 export const transact = async (
   client: Client,
   { token, resource }: { token?: number | string | undefined; resource: string },

@@ -19,13 +19,13 @@ const read = async (text: string) => {
 
 const least = "certificate: { certFile: a, keyFile: b }\ndatabase: { urlFile: c }\n";
 
-test("the gateway takes the configuration of its guide", async () => {
+test("accepts the configuration in the gateway guide", async () => {
   const guide = await readFile(path.join(import.meta.dirname, "../../../docs/guides/gateway.md"), "utf8");
   const [, example = ""] = /```yaml\n(listen:[^]*?)```/.exec(guide) ?? [];
   expect(await read(example)).toMatchObject({ allowedUpstreams: ["https://api.stripe.com"] });
 });
 
-test("and the profile of its guide, which says how a service is asked", async () => {
+test("accepts the probe profile in the gateway guide", async () => {
   const guide = await readFile(path.join(import.meta.dirname, "../../../docs/guides/gateway.md"), "utf8");
   const [, example = ""] = /```yaml\n(profiles:[^]*?)```/.exec(guide) ?? [];
   expect(await read(least + example)).toMatchObject({
@@ -33,7 +33,7 @@ test("and the profile of its guide, which says how a service is asked", async ()
   });
 });
 
-test("no upstream is allowed unless it is named", async () => {
+test("allows no upstream by default", async () => {
   expect(await read(least)).toMatchObject({ allowedUpstreams: [], profiles: {}, answerSeconds: 80 });
 });
 
@@ -47,13 +47,13 @@ test.each([
     "give a path below the upstream with {key} or {id}",
   ],
   ["a: [", "configuration"],
-])("%j is refused in one line", async (text, words) => {
+])("rejects %j with a one-line error", async (text, words) => {
   const refused = await read(text).catch((error: Error) => error.message);
   expect(refused).toContain(words);
   expect(refused).not.toContain("\n");
 });
 
-test("the command line starts it, and asks for its configuration", async () => {
+test("the CLI starts the gateway and requires --config", async () => {
   const started: unknown[] = [];
   const gateway = async (options: unknown) => void started.push(options);
   expect(await cli(["gateway", "--config", "f"], { gateway })).toMatchObject({ code: 0 });

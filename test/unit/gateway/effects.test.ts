@@ -1,4 +1,4 @@
-/** One act, one key, one request: whatever the payment API answers, and whoever asks again. */
+/** Each operation is executed at most once under its key, for any provider response and any caller retry. */
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { Agent, fetch, type RequestInit } from "undici";
@@ -33,7 +33,7 @@ afterEach(async () => {
 const json = { "content-type": "application/json" };
 const charge = (gateway: TestGateway, headers: Record<string, string> = {}, body = '{"amount":1500}') =>
   gateway.ask("POST", "/charges", { headers: { ...json, ...headers }, body });
-/** The next answers, by status; then 201. `hang up`: it charges and says nothing. */
+/** Queues response statuses, after which the default is 201. `hang up` charges and disconnects without responding. */
 const answering = (...statuses: (number | "hang up")[]) => {
   const otherwise = upstream.answer;
   upstream.answer = (request, response, arrived) => {
@@ -45,8 +45,8 @@ const answering = (...statuses: (number | "hang up")[]) => {
 };
 const keys = (header = "idempotency-key") => upstream.arrived.map(({ headers }) => headers[header]);
 
-describe("a request that changes something", () => {
-  test("is an effect of its route, and of its key however that is quoted", async () => {
+describe("a write request", () => {
+  test("is identified by its route and key, whether or not the key is quoted", async () => {
     const gateway = await start();
     expect(await charge(gateway)).toMatchObject({ status: 201, headers: { "fenceline-effect": "sent" } });
     expect(await charge(gateway, { "idempotency-key": '"4711"' })).toMatchObject({
@@ -63,7 +63,7 @@ describe("a request that changes something", () => {
     ]);
   });
 
-  test("may be named by its caller, with the fields that make it this one", async () => {
+  test("can set its effect name and identifying fields", async () => {
     const gateway = await start();
     const named = { "fenceline-effect-name": "charge", "fenceline-effect-fields": "amount, order.id" };
     const body = (createdAt: number, amount = 5) => JSON.stringify({ createdAt, amount, order: { id: 7 } });
@@ -78,7 +78,7 @@ describe("a request that changes something", () => {
     expect(await gateway.ledger.list({ open: false })).toMatchObject([{ name: "charge" }]);
   });
 
-  test("has one address, however it is written", async () => {
+  test("maps equivalent paths to the same effect", async () => {
     const gateway = await start();
     const pay = (path: string) => gateway.ask("POST", path, { body: "x" });
     expect(await pay("/v1/charges")).toMatchObject({ headers: { "fenceline-effect": "sent" } });
@@ -90,7 +90,7 @@ describe("a request that changes something", () => {
   });
 
   test.each(["undefined", "null", "NaN", "None", "<nil>", "[object Object]"])(
-    "called %s is refused: it would be one for all who lack a value",
+    "is rejected if its key is the stringified missing value %s",
     async (key) => {
       const gateway = await start();
       const said = await charge(gateway, { "idempotency-key": key });
@@ -100,7 +100,7 @@ describe("a request that changes something", () => {
     },
   );
 
-  test("that was rejected is told apart from one that was done", async () => {
+  test("gets a Fenceline-Again hint when it corrects a rejected effect", async () => {
     const gateway = await start();
     answering(402);
     expect(await charge(gateway, {}, '{"card":1}')).toMatchObject({ status: 402 });
@@ -109,7 +109,7 @@ describe("a request that changes something", () => {
     expect(corrected.body).toContain("Fenceline-Again: true sends the corrected one");
   });
 
-  test("with another body is refused; with another order of fields or another boundary it is the same", async () => {
+  test("is rejected with a different body, but ignores field order and multipart boundaries", async () => {
     const gateway = await start();
     await charge(gateway, {}, '{"amount":5,"currency":"EUR"}');
     expect(await charge(gateway, {}, '{"currency":"EUR", "amount":5}')).toMatchObject({ status: 201 });
@@ -126,7 +126,7 @@ describe("a request that changes something", () => {
     expect(upstream.arrived).toHaveLength(2);
   });
 
-  test("with JSON that no program reads alike is compared byte by byte", async () => {
+  test("is compared byte by byte if its JSON cannot be parsed reliably", async () => {
     const gateway = await start();
     const deep = (value: number) => `${"[".repeat(100_000)}${value}${"]".repeat(100_000)}`;
     const bodies = [
@@ -144,7 +144,7 @@ describe("a request that changes something", () => {
     }
   });
 
-  test("of which a named field is missing is refused: all such would be one", async () => {
+  test("is rejected if an identifying field is missing", async () => {
     const gateway = await start();
     const fields = { "fenceline-effect-fields": "amount,currency" };
     expect(await charge(gateway, fields)).toMatchObject({ status: 400, code: "invalid_request" });
@@ -167,20 +167,20 @@ describe("a request that changes something", () => {
     [{ "fenceline-authorization": "" }, 401, "unauthenticated"],
     [{ "fenceline-authorization": "Basic worker" }, 401, "unauthenticated"],
     [{ "fenceline-authorization": "Bearer somebody" }, 403, "forbidden"],
-  ])("with %j is refused, and nothing leaves", async (headers, status, code) => {
+  ])("with %j is rejected and not forwarded", async (headers, status, code) => {
     const gateway = await start();
     expect(await charge(gateway, headers)).toMatchObject({ status, code });
     expect(upstream.arrived).toEqual([]);
   });
 
-  test("whose key is no plain text is refused: clients write it in different bytes", async () => {
+  test("is rejected with a non-ASCII key, which clients encode inconsistently", async () => {
     const gateway = await start();
     const key = { "idempotency-key": Buffer.from("Müller-7").toString("latin1") };
     expect(await charge(gateway, key)).toMatchObject({ status: 400, code: "invalid_request" });
     expect(upstream.arrived).toEqual([]);
   });
 
-  test("needs no key where that is optional; its token is compared all the same", async () => {
+  test("needs no key with Optional idempotency, but still needs a valid token", async () => {
     const gateway = await start({ spec: { idempotency: "Optional" } });
     const without = { "idempotency-key": "" };
     expect(await charge(gateway, without)).toMatchObject({ status: 201 });
@@ -190,8 +190,8 @@ describe("a request that changes something", () => {
   });
 });
 
-describe("what the upstream answers", () => {
-  test("a declined card stays declined; on purpose it is tried anew, maybe corrected, with a new key", async () => {
+describe("upstream responses", () => {
+  test("replays a decline until Fenceline-Again sends the request under a new key", async () => {
     const gateway = await start();
     answering(402);
     expect(await charge(gateway)).toMatchObject({ status: 402, headers: { "fenceline-effect": "sent" } });
@@ -203,7 +203,7 @@ describe("what the upstream answers", () => {
     expect(new Set(keys()).size).toBe(2);
   });
 
-  test.each([401, 429])("%i decides nothing: the same key is sent again", async (status) => {
+  test.each([401, 429])("%i is retryable with the same key", async (status) => {
     const gateway = await start({ spec: { profile: "stripe-v1" } });
     answering(status);
     expect(await charge(gateway)).toMatchObject({ status, headers: { "fenceline-effect": "sent" } });
@@ -211,7 +211,7 @@ describe("what the upstream answers", () => {
     expect(new Set(keys()).size).toBe(1);
   });
 
-  test("a key that is in use there is unknown, and asked again only while it is honoured", async () => {
+  test("treats a key conflict as unknown and resends only while the provider retains the key", async () => {
     const clock = makeFakeClock();
     const gateway = await start({ clock, spec: { profile: "stripe-v1" } });
     answering(409, 409);
@@ -223,7 +223,7 @@ describe("what the upstream answers", () => {
     expect(new Set(keys()).size).toBe(1);
   });
 
-  test("a key that is in use there is no failure that is repeated: it is asked until it is free", async () => {
+  test("keeps resending after repeated key conflicts", async () => {
     const gateway = await start({ spec: { profile: "stripe-v1" } });
     answering("hang up", 409, 409);
     for (let call = 0; call < 3; call += 1)
@@ -232,7 +232,7 @@ describe("what the upstream answers", () => {
     expect(new Set(keys()).size).toBe(1);
   });
 
-  test("a key is honoured from its own first request on, not from that of a declined one before it", async () => {
+  test("measures key retention from the new key's first send after a decline", async () => {
     const clock = makeFakeClock();
     const gateway = await start({ clock, spec: { profile: "stripe-v1" } });
     answering(402, "hang up");
@@ -243,7 +243,7 @@ describe("what the upstream answers", () => {
     expect(new Set(keys()).size).toBe(2);
   });
 
-  test("no answer is unknown, and nothing is sent again where keys are not honoured", async () => {
+  test("leaves a lost response unknown and does not resend if the provider ignores keys", async () => {
     const gateway = await start();
     answering("hang up");
     const unknown = { status: 502, code: "effect_unknown", headers: { "fenceline-effect": "unknown" } };
@@ -254,7 +254,7 @@ describe("what the upstream answers", () => {
     expect(upstream.arrived).toHaveLength(1);
   });
 
-  test("a key that is honoured is sent again, for as long as it is, counted from the first time", async () => {
+  test("resends only within the key's retention, measured from the first send", async () => {
     const clock = makeFakeClock();
     const gateway = await start({ clock, spec: { profile: "stripe-v1" } });
     answering("hang up", "hang up");
@@ -268,7 +268,7 @@ describe("what the upstream answers", () => {
     expect(new Set(keys()).size).toBe(1);
   });
 
-  test("an upstream that was down is asked again; one that repeats its failure only once", async () => {
+  test("resends after an outage, but only once after a stored failure", async () => {
     const gateway = await start({ spec: { profile: "stripe-v2" } });
     answering(503);
     expect(await charge(gateway)).toMatchObject({ status: 502, code: "effect_unknown" });
@@ -281,7 +281,7 @@ describe("what the upstream answers", () => {
     expect(upstream.arrived).toHaveLength(2);
   });
 
-  test("the released boolean and its rejections go on working", async () => {
+  test("still supports upstreamHonoursKey and rejectedStatuses", async () => {
     const honouring = await start({ spec: { upstreamHonoursKey: true, rejectedStatuses: [503] } });
     answering("hang up", 201, 503);
     const lost = { "idempotency-key": "lost" };
@@ -295,7 +295,7 @@ describe("what the upstream answers", () => {
     expect(upstream.arrived).toHaveLength(3);
   });
 
-  test("PayPal gets its key in its own header, and its id is kept", async () => {
+  test("sends the key in PayPal-Request-Id and stores the response ID", async () => {
     const gateway = await start({ spec: { profile: "paypal" } });
     await charge(gateway, { prefer: "return=representation, wait=1" });
     expect(keys("paypal-request-id")).toEqual([expect.stringMatching(/^[\da-f-]{36}$/)]);
@@ -320,7 +320,7 @@ describe("what the upstream answers", () => {
     ],
     ["after all that is kept", "id", { note, id: "ch_1" }, undefined],
     ["in a text that only looks like it", "id", { note: `{"id":"ch_1",${note}` }, undefined],
-  ])("of a long answer its id is found %s", async (_, id, body, found) => {
+  ])("extracts the ID only from the buffered JSON of a large response: %s", async (_, id, body, found) => {
     const gateway = await start({ spec: { profile: "bank" }, profiles: { bank: { id } } });
     upstream.answer = (_request, response) => response.writeHead(201, json).end(JSON.stringify(body));
     expect((await charge(gateway)).body).toBe(JSON.stringify(body));
@@ -330,7 +330,7 @@ describe("what the upstream answers", () => {
     expect(kept?.id).toBe(found);
   });
 
-  test("a profile of the installation's own says what its answers mean", async () => {
+  test("classifies responses with a custom profile", async () => {
     const own = { keyHeader: "X-Key", honouredSeconds: 1800, done: [409], id: "data.id" };
     const gateway = await start({ spec: { profile: "bank" }, profiles: { bank: own } });
     answering(409);
@@ -341,7 +341,7 @@ describe("what the upstream answers", () => {
     expect(await charge(unknown)).toMatchObject({ status: 503, code: "not_ready" });
   });
 
-  test("nothing of a request is kept, and no cookie of an answer", async () => {
+  test("stores no request data and no response cookies", async () => {
     const gateway = await start();
     upstream.answer = (_request, response) =>
       response.writeHead(200, { "set-cookie": "session=answer-secret", "request-id": "req_1" }).end("ok");
@@ -359,8 +359,8 @@ describe("what the upstream answers", () => {
   });
 });
 
-describe("while an effect is on its way", () => {
-  /** Resolves when the upstream has the request; `finish` lets it answer. */
+describe("while an effect is in flight", () => {
+  /** Delays the upstream's response. `here` resolves when the request arrives, and `finish` sends the response. */
   const holding = () => {
     const here = Promise.withResolvers<void>();
     const finish = Promise.withResolvers<void>();
@@ -372,7 +372,7 @@ describe("while an effect is on its way", () => {
     return { here: here.promise, finish: finish.resolve };
   };
 
-  test("others are told to come again, or wait as long as they like", async () => {
+  test("other callers get effect_in_flight, or wait with Prefer: wait", async () => {
     const gateway = await start();
     const { here, finish } = holding();
     const first = charge(gateway);
@@ -389,7 +389,7 @@ describe("while an effect is on its way", () => {
     expect(upstream.arrived).toHaveLength(1);
   });
 
-  test("who hangs up while it waits sends nothing later", async () => {
+  test("nothing is sent for a waiting caller that disconnects", async () => {
     const gateway = await start();
     answering(429);
     const { here, finish } = holding();
@@ -399,7 +399,7 @@ describe("while an effect is on its way", () => {
     const headers = { ...json, prefer: "wait=30" };
     const options = { headers, body: '{"amount":1500}', signal: leaving.signal };
     const waiting = gateway.ask("POST", "/charges", options);
-    // It has looked, and looks again every quarter of a second.
+    // Let the waiting request start polling, which it does every 250 ms.
     await systemClock.sleep(500);
     leaving.abort();
     await expect(waiting).rejects.toThrow("aborted");
@@ -410,7 +410,7 @@ describe("while an effect is on its way", () => {
     expect(upstream.arrived).toHaveLength(1);
   });
 
-  test("its caller may hang up: the answer is recorded, and the next call gets it", async () => {
+  test("the response is recorded and replayed even if the caller disconnects", async () => {
     const gateway = await start();
     const { here, finish } = holding();
     const leaving = new AbortController();
@@ -428,8 +428,8 @@ describe("while an effect is on its way", () => {
   });
 });
 
-describe("a ledger that does not answer", () => {
-  test("before anything left: nothing leaves", async () => {
+describe("when the ledger is unavailable", () => {
+  test("sends nothing if the claim fails", async () => {
     const ledger = makeMemoryLedger(systemClock, () => undefined);
     const gateway = await start({
       ledger: { ...ledger, claim: () => Promise.reject(new LedgerUnreachable("cut")) },
@@ -438,7 +438,7 @@ describe("a ledger that does not answer", () => {
     expect(upstream.arrived).toEqual([]);
   });
 
-  test("after it: the caller gets the answer, marked as what others will not know", async () => {
+  test("returns the response marked unknown if recording it fails", async () => {
     const clock = makeFakeClock();
     const ledger = makeMemoryLedger(clock, () => undefined);
     const gateway = await start({
@@ -455,7 +455,7 @@ describe("a ledger that does not answer", () => {
   });
 });
 
-test("what people decided is told, and nothing is sent", async () => {
+test("reports a reconciled outcome without sending", async () => {
   const gateway = await start();
   answering("hang up");
   await charge(gateway);
@@ -477,7 +477,7 @@ test("what people decided is told, and nothing is sent", async () => {
   expect(upstream.arrived).toHaveLength(2);
 });
 
-test("an answer that was kept long enough is gone, and its key stays used", async () => {
+test("keeps a key used after its stored response expires", async () => {
   const clock = makeFakeClock();
   const gateway = await start({ clock, spec: { retentionHours: 1 } });
   await charge(gateway);
@@ -486,7 +486,7 @@ test("an answer that was kept long enough is gone, and its key stays used", asyn
   expect(upstream.arrived).toHaveLength(1);
 });
 
-test("the guide's program does what it says", async () => {
+test("the guide's example works as documented", async () => {
   const gateway = await start();
   const guide = await readFile(path.join(import.meta.dirname, "../../../docs/guides/gateway.md"), "utf8");
   const [, program = ""] = /```js\n([^]*?)\n```/.exec(guide) ?? [];
@@ -508,7 +508,7 @@ test("the guide's program does what it says", async () => {
   await dispatcher.destroy();
 });
 
-test("metrics count what became of requests", async () => {
+test("metrics count request outcomes", async () => {
   const gateway = await start();
   answering("hang up");
   await charge(gateway);
@@ -543,7 +543,7 @@ describe("the ledger over HTTP", () => {
     return { ...answer, json: JSON.parse(answer.body) as unknown };
   };
 
-  test("lists what nobody knows, and one of many decides it once, on record", async () => {
+  test("lists unknown effects and records exactly one of several concurrent reconciliations", async () => {
     const gateway = await start();
     answering("hang up");
     expect(await charge(gateway)).toMatchObject({ status: 502, code: "effect_unknown" });
@@ -580,7 +580,7 @@ describe("the ledger over HTTP", () => {
       400,
       "invalid_request",
     ],
-  ])("%s", async (_, path, body, status, code) => {
+  ])("rejects %s", async (_, path, body, status, code) => {
     const gateway = await start();
     const bearer = body === undefined ? "worker" : "operator";
     expect(await asked(gateway, path, bearer, body)).toMatchObject({ status, code });

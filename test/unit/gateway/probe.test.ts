@@ -1,4 +1,4 @@
-/** An effect that nobody knows about is looked up at the service itself. */
+/** Resolving unknown outcomes by querying the provider. */
 import { writeFile } from "node:fs/promises";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
@@ -18,7 +18,7 @@ const bank = {
   rejected: ["declined"],
 };
 
-describe("an answer", () => {
+describe("readProbe", () => {
   const read = (given: object, status: number, text?: string) => {
     const { probe } = customProfiles.valueType.parse({ probe: { path: "/{key}", ...given } });
     if (probe === undefined) throw new Error("it was given");
@@ -33,7 +33,7 @@ describe("an answer", () => {
     [200, '{"data":{}}', undefined],
     [200, '{"payments":[]}', undefined],
     [200, "<html>", undefined],
-    // Too long to be read.
+    // An oversized body.
     [200, undefined, undefined],
     [302, '{"data":[]}', undefined],
     [401, "{}", undefined],
@@ -41,7 +41,7 @@ describe("an answer", () => {
     [500, '{"data":[]}', undefined],
   ])("%i %s: %s", (status, text, found) => expect(read(bank, status, text)).toBe(found));
 
-  test("without a field: what is found was done; without words for success: all but what was refused", () => {
+  test("defaults to succeeded when no field or no success values are configured", () => {
     expect(read({}, 200)).toBe("succeeded");
     expect(read({}, 404)).toBe("absent");
     expect(read({ field: "0.id" }, 200, '[{"id":7}]')).toBe("succeeded");
@@ -51,10 +51,10 @@ describe("an answer", () => {
 
 let upstream: Upstream;
 let clock: FakeClock;
-/** What the gateway has waited for between its looks, in milliseconds. */
+/** The delays between probes so far, in milliseconds. */
 let pauses: () => number[];
 const open: AsyncDisposable[] = [];
-/** The payment is made, or not, and nobody hears of it; `found` answers who looks it up. */
+/** Starts a gateway whose upstream drops every payment response. `found` handles the probes. */
 const start = async (found: Upstream["answer"], probe: object = {}): Promise<TestGateway> => {
   const gateway = await startGateway({
     upstream: `${upstream.url}/api`,
@@ -95,7 +95,7 @@ const says =
   (_request, response) =>
     void response.writeHead(status).end(text);
 
-/** Lets the gateway look once more, as soon as it waits for that. */
+/** Advances the clock to trigger the next probe. */
 const another = async (): Promise<void> => {
   const next = looks().length;
   await vi.waitUntil(() => pauses().length > next);
@@ -103,8 +103,8 @@ const another = async (): Promise<void> => {
   await vi.waitUntil(() => looks().length > next);
 };
 
-describe("the gateway looks it up, as its caller", () => {
-  test("what is found was done: nothing is sent again, and who found it is on record", async () => {
+describe("automatic probes with the caller's credentials", () => {
+  test("records a found payment as succeeded, with a reason, and does not resend", async () => {
     const gateway = await start(says(200, '{"data":[{"status":"paid"}]}'));
     expect(await pay(gateway)).toMatchObject({
       status: 502,
@@ -123,7 +123,7 @@ describe("the gateway looks it up, as its caller", () => {
     expect(upstream.arrived).toHaveLength(2);
   });
 
-  test("that nothing is found proves nothing, unless the profile says so, and then after a minute", async () => {
+  test("treats an absent payment as rejected only if the profile allows it and a minute has passed", async () => {
     const gateway = await start(says(404, "{}"), { absent: "rejected" });
     await pay(gateway);
     await another();
@@ -140,14 +140,14 @@ describe("the gateway looks it up, as its caller", () => {
     expect(await effectOf(careful)).toMatchObject({ state: "unknown" });
   });
 
-  test("it asks ten times, less and less often, however often callers come back", async () => {
+  test("probes ten times with backoff regardless of caller retries", async () => {
     const gateway = await start(says(503, "later"));
     await pay(gateway);
     await pay(gateway);
     for (let at = 0; at < 10; at += 1) await another();
     expect(pauses()).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 256, 512].map((seconds) => seconds * 1000));
     expect(await effectOf(gateway)).toMatchObject({ state: "unknown" });
-    // Whoever comes back later begins it anew.
+    // A later retry restarts probing.
     await vi.waitUntil(async () => {
       await pay(gateway);
       return pauses().length > 10;
@@ -155,7 +155,7 @@ describe("the gateway looks it up, as its caller", () => {
     expect(pauses().at(-1)).toBe(1000);
   });
 
-  test("a service that does not answer is given up after ten seconds", async () => {
+  test("times out a probe after ten seconds", async () => {
     const gateway = await start(() => undefined);
     await pay(gateway);
     await another();
@@ -167,7 +167,7 @@ describe("the gateway looks it up, as its caller", () => {
   });
 });
 
-describe("by hand", () => {
+describe("manual probes", () => {
   const operator = async (gateway: TestGateway, bearer = "operator") => {
     const file = async (name: string, text: string) => {
       await writeFile(path.join(gateway.folder, name), text);
@@ -183,7 +183,7 @@ describe("by hand", () => {
     return cli([...words, ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])]);
   };
 
-  test("an operator has it looked up now, under his name", async () => {
+  test("probes immediately and records the operator's name", async () => {
     const gateway = await start(says(200, '{"data":[{"status":"declined"}]}'));
     expect(await operator(gateway)).toMatchObject({
       code: 1,
@@ -206,7 +206,7 @@ describe("by hand", () => {
     });
   });
 
-  test("never while a request may be on its way, and never where the profile names no way to ask", async () => {
+  test("does not probe an in-flight effect or with a profile that has no probe", async () => {
     const gateway = await start(says(200, "{}"));
     upstream.answer = () => undefined;
     const leaving = new AbortController();
@@ -224,7 +224,7 @@ describe("by hand", () => {
     });
   });
 
-  test("headers cannot lead to another host", async () => {
+  test("ignores a caller-supplied Host header", async () => {
     const gateway = await start(says(404, ""));
     await pay(gateway);
     const caller = gatewayCaller(`https://127.0.0.1:${gateway.port}`, gateway.ca, {

@@ -1,4 +1,4 @@
-/** What goes through, to whom, and what does not: each against an upstream on 127.0.0.1, or against none at all. */
+/** Which requests the gateway forwards, and where. Every test uses a loopback upstream or makes no upstream connection. */
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
@@ -31,7 +31,7 @@ afterEach(async () => {
 
 const who = "fenceline-authorization: Bearer worker\r\nfencing-token: 42\r\nidempotency-key: 1\r\n";
 
-/** What one connection says to these bytes, until it has said this, or ends. */
+/** Sends raw bytes and returns the response once it matches `until` or the connection closes. */
 const raw = async ({ port, ca }: TestGateway, text: string, until = /^HTTP\/1.1 [2-5]/m): Promise<string> => {
   const socket = connect({ port, host: "127.0.0.1", ca });
   let said = "";
@@ -43,7 +43,7 @@ const raw = async ({ port, ca }: TestGateway, text: string, until = /^HTTP\/1.1 
   return said;
 };
 
-/** An upstream that speaks as `say` does, once a whole request head is here. */
+/** Starts a raw TCP upstream that calls `say` after receiving the request headers. */
 const startSpeaker = async (say: (socket: Socket) => void): Promise<string> => {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -68,7 +68,7 @@ const startSpeaker = async (say: (socket: Socket) => void): Promise<string> => {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 };
 
-describe("only the upstream of the resource is asked, below its path", () => {
+describe("restricts requests to the resource's upstream and base path", () => {
   test.each([
     "/../secret",
     "/a/%2e%2e/secret",
@@ -81,21 +81,21 @@ describe("only the upstream of the resource is asked, below its path", () => {
     "/a%00",
     "/%zz",
     "/a#b",
-  ])("%s is refused", async (path) => {
+  ])("rejects %s", async (path) => {
     const gateway = await start();
     const said = await raw(gateway, `GET ${proxyPath}${path} HTTP/1.1\r\nhost: x\r\n${who}\r\n`);
     expect(said).toMatch(/^HTTP\/1.1 400 /);
     expect(upstream.arrived).toEqual([]);
   });
 
-  test("a whole URL is refused, whatever host it names", async () => {
+  test("rejects an absolute URL as the request target", async () => {
     const gateway = await start();
     const said = await raw(gateway, `GET http://127.0.0.1:1${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}\r\n`);
     expect(said).toMatch(/^HTTP\/1.1 400 /);
     expect(upstream.arrived).toEqual([]);
   });
 
-  test("the caller's Host and the address of the gateway stay here", async () => {
+  test("replaces the Host header and the gateway's path prefix", async () => {
     const gateway = await start({ upstream: `${upstream.url}/api/`, allowed: [`${upstream.url}/api`] });
     await raw(gateway, `GET ${proxyPath}/a%20b?q=%2F..%2F HTTP/1.1\r\nhost: elsewhere.example\r\n${who}\r\n`);
     expect(upstream.arrived).toMatchObject([
@@ -103,7 +103,7 @@ describe("only the upstream of the resource is asked, below its path", () => {
     ]);
   });
 
-  test("one that the installation does not allow is not asked", async () => {
+  test("denies an upstream that the installation does not allow", async () => {
     const { port } = new URL(upstream.url);
     for (const allowed of [
       [],
@@ -128,7 +128,7 @@ describe("only the upstream of the resource is asked, below its path", () => {
   });
 
   test.each([["169.254.10.1"], ["fe80::1"], ["::ffff:169.254.10.1"], ["127.0.0.1", "169.254.10.1"]])(
-    "a name that resolves to %s is not connected to",
+    "does not connect to a host that resolves to %s",
     async (...addresses) => {
       const asked: string[] = [];
       const gateway = await start({
@@ -137,7 +137,7 @@ describe("only the upstream of the resource is asked, below its path", () => {
           asked.push(name);
           return addresses;
         },
-        // Nothing is ever connected here.
+        // This stub never opens a connection.
         connector: ({ hostname }, callback) => {
           asked.push(hostname);
           callback(new Error("not connected"), null);
@@ -151,7 +151,7 @@ describe("only the upstream of the resource is asked, below its path", () => {
     },
   );
 
-  test("an address in place of a name is looked at, too", async () => {
+  test("does not connect to a literal link-local address", async () => {
     const connected: string[] = [];
     const gateway = await start({
       upstream: "http://169.254.10.1",
@@ -166,7 +166,7 @@ describe("only the upstream of the resource is asked, below its path", () => {
 });
 
 describe("headers and bodies", () => {
-  test("those of one connection, and the caller's own credential, stay here", async () => {
+  test("strips hop-by-hop headers and the Fenceline bearer token", async () => {
     const gateway = await start();
     upstream.answer = (_request, response) => {
       response.setHeader("set-cookie", ["a=1", "b=2"]);
@@ -197,14 +197,14 @@ describe("headers and bodies", () => {
     ["a length and chunks", "content-length: 3\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n"],
     ["chunks under another name", "transfer-encoding: xchunked\r\n\r\n0\r\n\r\n"],
     ["a header twice that must be there once", "idempotency-key: 2\r\ncontent-length: 0\r\n\r\n"],
-  ])("%s: refused", async (_, rest) => {
+  ])("rejects %s", async (_, rest) => {
     const gateway = await start();
     const said = await raw(gateway, `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}${rest}`);
     expect(said).toMatch(/^HTTP\/1.1 400 /);
     expect(upstream.arrived).toEqual([]);
   });
 
-  test("a caller that waits for 100 Continue gets it; the upstream is not asked to", async () => {
+  test("handles Expect: 100-continue without forwarding it", async () => {
     const gateway = await start();
     const said = await raw(
       gateway,
@@ -215,14 +215,14 @@ describe("headers and bodies", () => {
     expect(upstream.arrived[0]?.headers).not.toHaveProperty("expect");
   });
 
-  test("all headers of a caller arrive, however many", async () => {
+  test("forwards a large number of headers", async () => {
     const gateway = await start();
     const many = Object.fromEntries(Array.from({ length: 150 }, (_, at) => [`x-${at}`, "1"]));
     await gateway.ask("GET", "/a", { headers: many });
     expect(upstream.arrived[0]?.headers).toMatchObject(many);
   });
 
-  test("a body up to the limit arrives as it was; a larger one is refused", async () => {
+  test("forwards a body up to the limit intact and rejects a larger one", async () => {
     const gateway = await start({ spec: { requestLimitKiB: 2048 } });
     const body = randomBytes(2048 * 1024);
     expect(await gateway.ask("PUT", "/file", { body })).toMatchObject({ status: 201 });
@@ -232,7 +232,7 @@ describe("headers and bodies", () => {
     expect(upstream.arrived).toHaveLength(1);
   });
 
-  test("half of one is nobody's request: nothing is sent, or written down", async () => {
+  test("neither sends nor records a truncated request", async () => {
     const gateway = await start();
     const socket = connect({ port: gateway.port, host: "127.0.0.1", ca: gateway.ca });
     const closed = once(socket, "close");
@@ -245,7 +245,7 @@ describe("headers and bodies", () => {
     expect(await gateway.ledger.list({ open: false })).toEqual([]);
   });
 
-  test("a caller that reads slowly gets all of a long answer, and nobody else waits for it", async () => {
+  test("delivers a large response to a slow caller without blocking other requests", async () => {
     const gateway = await start();
     const long = "x".repeat(8 * 1024 * 1024);
     upstream.answer = (request, response) => response.end(request.method === "POST" ? long : "ok");
@@ -258,7 +258,7 @@ describe("headers and bodies", () => {
     socket.pause();
     await expect.poll(() => upstream.arrived.length).toBe(1);
     expect(await gateway.ask("GET", "/b")).toMatchObject({ body: "ok" });
-    // On its way until its caller has taken it.
+    // The effect stays in flight until the caller has read the response.
     expect(await gateway.ledger.list({ open: true })).toMatchObject([{ effect: { state: "sent" } }]);
     socket.on("data", (part: Buffer) => (length += part.length)).resume();
     await ended;
@@ -266,7 +266,7 @@ describe("headers and bodies", () => {
     expect(await gateway.ledger.list({ open: false })).toMatchObject([{ effect: { state: "succeeded" } }]);
   });
 
-  test("one that does not say how long it is is refused when it is here, and its connection stays good", async () => {
+  test("rejects an oversized chunked body and keeps the connection usable", async () => {
     const gateway = await start({ spec: { requestLimitKiB: 1 } });
     const chunk = `10000\r\n${"x".repeat(65_536)}\r\n`;
     const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}transfer-encoding: chunked\r\n\r\n`;
@@ -279,14 +279,14 @@ describe("headers and bodies", () => {
   test.each([
     ["GET", 304],
     ["DELETE", 204],
-  ] as const)("a %s that is answered %i has no body", async (method, status) => {
+  ] as const)("returns no body for a %s with status %i", async (method, status) => {
     const gateway = await start();
     upstream.answer = (_request, response) => response.writeHead(status, { etag: "a" }).end();
     expect(await gateway.ask(method, "/a")).toMatchObject({ status, body: "", headers: { etag: "a" } });
     expect(await gateway.ask(method, "/a")).toMatchObject({ status, body: "", headers: { etag: "a" } });
   });
 
-  test("nothing is added to what the upstream said", async () => {
+  test("adds no Content-Type that the upstream did not send", async () => {
     const gateway = await start();
     upstream.answer = (_request, response) => response.end("ok");
     for (const method of ["GET", "POST", "POST"] as const)
@@ -304,11 +304,11 @@ describe("headers and bodies", () => {
   });
 });
 
-describe("large, slow, early and broken answers", () => {
+describe("large, slow, early and truncated responses", () => {
   const large = randomBytes(3 * 1024 * 1024);
   const digest = createHash("sha256").update(large).digest("base64");
 
-  test("one that is too long to keep goes through whole; its replay says what is missing", async () => {
+  test("forwards a response too large to store and reports the missing body on replay", async () => {
     const gateway = await start();
     upstream.answer = (_request, response) =>
       response.writeHead(200, { "x-a": "1" }).end(large.toString("base64"));
@@ -324,7 +324,7 @@ describe("large, slow, early and broken answers", () => {
     expect(upstream.arrived).toHaveLength(1);
   });
 
-  test("one with many cookies is an answer like others", async () => {
+  test("accepts a response with large cookie headers", async () => {
     const gateway = await start();
     const cookies = Array.from({ length: 20 }, (_, at) => `c${at}=${"x".repeat(4000)}`);
     upstream.answer = (_request, response) => response.writeHead(201, { "set-cookie": cookies }).end();
@@ -332,7 +332,7 @@ describe("large, slow, early and broken answers", () => {
     expect(await raw(gateway, head)).toMatch(/^HTTP\/1.1 201 /);
   });
 
-  test("a caller that stops reading a large one keeps nobody waiting for long", async () => {
+  test("disconnects a stalled caller so that the effect can complete", async () => {
     const clock = makeFakeClock();
     const gateway = await start({ clock });
     upstream.answer = (_request, response) => response.writeHead(200).end(Buffer.alloc(30 * 1024 * 1024));
@@ -352,7 +352,7 @@ describe("large, slow, early and broken answers", () => {
     socket.destroy();
   });
 
-  test("one that is no text is given again byte by byte", async () => {
+  test("replays a binary response unchanged", async () => {
     const gateway = await start();
     const bytes = large.subarray(0, 1000);
     upstream.answer = (_request, response) => response.writeHead(200).end(bytes);
@@ -365,7 +365,7 @@ describe("large, slow, early and broken answers", () => {
     expect(said.endsWith(bytes.toString("latin1"))).toBe(true);
   });
 
-  test("a caller that goes away in the middle of a large one loses nothing for the next", async () => {
+  test("records a large response when the caller disconnects midway", async () => {
     const gateway = await start();
     const rest = Promise.withResolvers<void>();
     upstream.answer = (_request, response) => {
@@ -373,7 +373,7 @@ describe("large, slow, early and broken answers", () => {
       void rest.promise.then(() => response.end(large.subarray(1024 * 1024)));
     };
     const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who.replace("key: 1", "key: 4711")}content-length: 0\r\n\r\n`;
-    // It reads the first piece, and hangs up.
+    // Read the first chunk and disconnect.
     expect(await raw(gateway, head)).toMatch(/^HTTP\/1.1 200 /);
     rest.resolve();
     await gateway.gateway.settled();
@@ -386,7 +386,7 @@ describe("large, slow, early and broken answers", () => {
   test.each([
     [1, "effect_unknown"],
     [100_000, "broke off"],
-  ])("%i bytes of a longer one are no whole answer: unknown", async (length, first) => {
+  ])("treats a response truncated after %i bytes as unknown", async (length, first) => {
     const said = `HTTP/1.1 200 OK\r\ncontent-length: 200000\r\n\r\n${"x".repeat(length)}`;
     const gateway = await start({ upstream: await startSpeaker((socket) => socket.end(said)) });
     const answer = await gateway.ask("POST", "/a").catch(() => ({ code: "broke off" }));
@@ -394,7 +394,7 @@ describe("large, slow, early and broken answers", () => {
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 502, code: "effect_unknown" });
   });
 
-  test("a GET on a connection that the upstream had given up is asked again on another", async () => {
+  test("retries a GET on a new connection if the pooled one was closed", async () => {
     let connections = 0;
     const server = createServer((socket) => {
       connections += 1;
@@ -413,19 +413,19 @@ describe("large, slow, early and broken answers", () => {
     server.close();
   });
 
-  test("half an answer to a GET breaks off for the caller, too", async () => {
+  test("propagates a truncated GET response to the caller", async () => {
     const half = "HTTP/1.1 200 OK\r\ncontent-length: 200000\r\n\r\nx";
     const gateway = await start({ upstream: await startSpeaker((socket) => socket.end(half)) });
     await expect(gateway.ask("GET", "/a")).rejects.toThrow("other side closed");
   });
 
-  test("an upstream that says nothing is given up: unknown, and a GET may be asked again", async () => {
+  test("an upstream timeout leaves an effect unknown and a GET retryable", async () => {
     const gateway = await start({ upstream: await startSpeaker(() => undefined), answerMs: 300 });
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 502, code: "effect_unknown" });
     expect(await gateway.ask("GET", "/a")).toMatchObject({ status: 503, code: "upstream_unavailable" });
   });
 
-  test("an answer before the whole request was read counts", async () => {
+  test("records a response that arrives before the request is fully read", async () => {
     const early = "HTTP/1.1 413 Content Too Large\r\ncontent-length: 2\r\n\r\nno";
     const gateway = await start({ upstream: await startSpeaker((socket) => socket.write(early)) });
     const body = randomBytes(1024 * 1024);
@@ -447,7 +447,7 @@ describe("large, slow, early and broken answers", () => {
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 201, body: "HTTP/1.1 100" });
   });
 
-  test("hints before the answer are not the answer", async () => {
+  test("skips 103 Early Hints", async () => {
     const hinted =
       "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\nHTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
     const gateway = await start({ upstream: await startSpeaker((socket) => socket.write(hinted)) });
@@ -461,14 +461,14 @@ describe("large, slow, early and broken answers", () => {
       async () => Promise.reject(new Error("ENOTFOUND")),
     ],
     ["a service that speaks no TLS", undefined, undefined],
-  ])("%s: nothing was sent, and the key stays good", async (_, named, resolve) => {
+  ])("%s: sends nothing and keeps the key usable", async (_, named, resolve) => {
     const url = named ?? upstream.url.replace("http:", "https:");
     const gateway = await start({ upstream: url, ...(resolve && { resolve }) });
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 503, code: "upstream_unavailable" });
     expect(await gateway.ledger.list({ open: true })).toMatchObject([{ effect: { state: "intended" } }]);
   });
 
-  test("where nobody listens nothing was sent: the key stays good", async () => {
+  test("keeps the key usable after a refused connection", async () => {
     const gateway = await start();
     const { port } = new URL(upstream.url);
     await upstream[Symbol.asyncDispose]();
@@ -487,7 +487,7 @@ describe("large, slow, early and broken answers", () => {
     back.close();
   });
 
-  test("a GET streams: the first piece is here before the last is written", async () => {
+  test("streams a GET response before it is complete", async () => {
     const gateway = await start();
     const rest = Promise.withResolvers<void>();
     upstream.answer = (_request, response) => {
@@ -500,7 +500,7 @@ describe("large, slow, early and broken answers", () => {
     expect(said).not.toContain("last");
   });
 
-  test("who hangs up on a GET ends it at the upstream", async () => {
+  test("aborts the upstream GET when the caller disconnects", async () => {
     const gateway = await start();
     const ended = Promise.withResolvers<void>();
     upstream.answer = (request) => void request.socket.once("close", ended.resolve);
