@@ -72,13 +72,13 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
     if (!isAllowed(upstream, deps.allowed))
       throw refusal(
         "forbidden",
-        `${resource} names ${upstream.origin}, which this installation does not allow: add it to allowedUpstreams of the gateway`,
+        `${resource} uses the upstream ${upstream.origin}, which this installation does not allow: add it to the gateway's allowedUpstreams`,
       );
     const profile = profileOf(spec, deps.profiles);
     if (profile === undefined)
       throw refusal(
         "not_ready",
-        `${resource} names the profile ${spec.profile}, which the gateway does not know: see docs/reference/gateway-profiles.md`,
+        `${resource} uses the unknown gateway profile ${spec.profile}: see docs/reference/gateway-profiles.md`,
       );
     return {
       resource,

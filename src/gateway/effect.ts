@@ -127,11 +127,11 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
   /** Converts a ledger error into the caller's error response. */
   const refusalOf = (error: unknown, gone: AbortSignal): unknown => {
     // The caller has disconnected, so this response is never delivered.
-    if (gone.aborted) return new ProblemError(problem("effect_in_flight", "the caller went away"));
+    if (gone.aborted) return new ProblemError(problem("effect_in_flight", "the caller disconnected"));
     if (error instanceof OutcomeUnknown) {
       log.warn(
         { error: messageOf(error.cause ?? error) },
-        "a request was refused: the ledger does not answer",
+        "rejected a request because the ledger is unavailable",
       );
       return new ProblemError(
         problem(
@@ -202,9 +202,9 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
         if (isRecorded && sent?.received !== undefined) return first.body.end(sent.received.rest);
         log.warn(
           { resource, effect: `${run.name}/${run.id}` },
-          "a long answer broke off, or was not recorded",
+          "a streamed response was truncated or could not be recorded",
         );
-        return first.body.destroy(new Error("the answer broke off"));
+        return first.body.destroy(new Error("the response was truncated"));
       });
       return giveStream(admitted, reply, {
         ...first,

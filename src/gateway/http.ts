@@ -78,7 +78,7 @@ export const addGateway = (app: HttpsApp, deps: GatewayDeps): Gateway => {
       throw new ProblemError(
         problem(
           "invalid_request",
-          `the profile of ${resource} has no probe: look on the other side, then: fenceline effects reconcile`,
+          `the profile of ${resource} has no probe: check the outcome at the provider, then run fenceline effects reconcile`,
         ),
       );
     },

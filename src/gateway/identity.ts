@@ -24,10 +24,7 @@ export const headerKey = (request: IncomingMessage, header: string): string | un
   if (!printableKey.test(key))
     throw invalid(`${header}: give 1 to 255 printable ASCII characters, such as an order ID`, header);
   if (missingValue.test(key))
-    throw invalid(
-      `${header}: ${key} is what a program writes where a value is missing: send a key such as an order ID`,
-      header,
-    );
+    throw invalid(`${header}: ${key} looks like a missing value: send a key such as an order ID`, header);
   return key;
 };
 

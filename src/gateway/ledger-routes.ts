@@ -47,7 +47,7 @@ const mayDecide = async <T>(decision: Promise<T>): Promise<T> =>
     throw new ProblemError(
       problem(
         "forbidden",
-        "the gateway's login may not decide: grant it fenceline_admin, or use fenceline effects reconcile",
+        "the gateway's database role cannot reconcile effects: grant it fenceline_admin, or run fenceline effects reconcile with --database-url-file",
       ),
     );
   });
@@ -109,7 +109,7 @@ export const addLedgerRoutes = (app: HttpsApp, { ledger, authorize, look }: Ledg
     const now = effectRecord(await find(request, resource));
     if (decided) return now;
     throw new ProblemError(
-      problem("effect_ended", `it is ${now.state}, not unknown: there is nothing to reconcile`),
+      problem("effect_ended", `the effect is ${now.state}, not unknown: there is nothing to reconcile`),
     );
   });
 

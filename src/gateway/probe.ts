@@ -109,7 +109,7 @@ export const makeProbes = (
       const limits = { maxStoredBytes: answerMost, maxBufferedBytes: answerMost };
       return (await receive({ ...answer, headers: {} }, { ...limits, pass: leave, clock })).kept;
     } catch (error) {
-      return late.signal.aborted ? `no answer within ${answerMs / 1000} s` : messageOf(error);
+      return late.signal.aborted ? `no response within ${answerMs / 1000} s` : messageOf(error);
     } finally {
       cancel();
     }
@@ -118,13 +118,14 @@ export const makeProbes = (
   const look: Probes["look"] = async (name, probing, by) => {
     const entry = await ledger.read(name);
     const state = entry === undefined ? "intended" : standingOf(entry).state;
-    if (entry === undefined || state !== "unknown") return { state, said: "the service was not asked" };
+    if (entry === undefined || state !== "unknown") return { state, said: "the provider was not queried" };
     const path = pathOf(probing.probe, entry);
-    if (path === undefined) return { state, said: "the service never told its id, and cannot be asked" };
+    if (path === undefined)
+      return { state, said: "cannot query the provider because it never returned an ID" };
     const answer = await ask(probing, path);
     if (typeof answer === "string") return { state, said: `GET ${path}: ${answer}` };
     const found = readProbe(probing.probe, answer);
-    const said = `GET ${path}: ${answer.status}, ${found ?? "which says nothing of it"}`;
+    const said = `GET ${path}: ${answer.status}, ${found ?? "inconclusive"}`;
     const isProof = probing.probe.absent === "rejected" && entry.changedMs >= arrivedMs;
     const outcome = found === "absent" ? (isProof ? "rejected" : undefined) : found;
     if (outcome === undefined) return { state, said };
@@ -152,7 +153,7 @@ export const makeProbes = (
       const following = async (): Promise<void> => {
         for (let looks = 0; looks < looksMost; looks += 1) {
           await clock.sleep(pauseMs * 2 ** looks, ending);
-          if ((await look(name, probing, "the gateway asked")).state !== "unknown") return;
+          if ((await look(name, probing, "automatic probe")).state !== "unknown") return;
         }
       };
       following()
@@ -160,7 +161,7 @@ export const makeProbes = (
           if (!ending.aborted)
             log.warn(
               { resource, effect, error: messageOf(error) },
-              "what became of an effect is not recorded",
+              "failed to probe or record the outcome of an effect",
             );
         })
         .finally(() => followed.delete(key));

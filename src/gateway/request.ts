@@ -51,7 +51,7 @@ export const readTarget = (url: string): Target => {
   const name = found?.[2] ?? "";
   if (!namespaceText.safeParse(namespace).success || !nameText.safeParse(name).success)
     throw invalid(
-      "ask for /v1/namespaces/{namespace}/resources/{name}/proxy/{path}, not for a whole URL",
+      "the request target must be /v1/namespaces/{namespace}/resources/{name}/proxy/{path}, not an absolute URL",
       "path",
     );
   const path = found?.[3] ?? "";
@@ -128,7 +128,7 @@ export const readEffect = (request: IncomingMessage, path: string): EffectReques
     );
   const again = single(request, "fenceline-again");
   if (again !== undefined && again !== "true")
-    throw invalid("Fenceline-Again: give true, or leave it out", "fenceline-again");
+    throw invalid("Fenceline-Again: set the header to true or omit it", "fenceline-again");
   const wait = /(?:^|[,;])\s*wait\s*=\s*"?(\d{1,6})/i.exec(request.headers["prefer"]?.toString() ?? "")?.[1];
   return {
     token: token.data,

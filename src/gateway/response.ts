@@ -109,7 +109,9 @@ const stalledMs = 10_000;
 /** Resolves when the stream drains or closes. */
 const roomIn = (stream: PassThrough, clock: Clock): Promise<void> =>
   new Promise((resolve) => {
-    const cancel = clock.timer(stalledMs, () => stream.destroy(new Error("the caller takes nothing")));
+    const cancel = clock.timer(stalledMs, () =>
+      stream.destroy(new Error("the caller stopped reading the response")),
+    );
     const go = () => {
       cancel();
       stream.off("drain", go).off("close", go);

@@ -84,7 +84,7 @@ const guarded = (
     const addresses = isIP(hostname) === 0 ? await resolve(hostname) : [hostname];
     const forbidden = addresses.find(isLinkLocal);
     if (forbidden !== undefined)
-      throw new Error(`${hostname} is ${forbidden}: link-local addresses are not connected to`);
+      throw new Error(`${hostname} resolves to ${forbidden}: link-local addresses are not allowed`);
     let last: unknown = new Error(`${hostname} has no address`);
     for (const address of addresses)
       try {
@@ -122,7 +122,7 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
     const handler: Dispatcher.DispatchHandler = {
       // Called before the first byte is written.
       onRequestStart(controller) {
-        const stop = () => controller.abort(new Error("the caller went away"));
+        const stop = () => controller.abort(new Error("the caller disconnected"));
         if (signal?.aborted) return stop();
         left = true;
         signal?.addEventListener("abort", stop, { once: true });
@@ -136,7 +136,7 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
           rest = new Readable({
             read: () => controller.resume(),
             destroy(error, done) {
-              if (!over) controller.abort(error ?? new Error("nobody reads the answer"));
+              if (!over) controller.abort(error ?? new Error("the response was discarded"));
               done(error);
             },
           });

@@ -132,7 +132,7 @@ export const newEntry = ({ resource, name, id, effect, leaseMs }: Omit<Write, "e
 export const ledgerFailure = (error: unknown): unknown => {
   if (isRefusal(error)) return error;
   const Failure = isUnreachable(error) ? LedgerUnreachable : OutcomeUnknown;
-  return new Failure("the ledger does not answer", { cause: error });
+  return new Failure("the ledger is unavailable", { cause: error });
 };
 
 export const makePostgresLedger = (database: Queryable): Ledger => {

@@ -13,13 +13,14 @@ export interface LedgerRefusal {
 const isOurs = (sqlstate: string): sqlstate is keyof typeof guardRefusals => sqlstate in guardRefusals;
 
 const advice: Record<LedgerRefusal["code"], string> = {
-  stale_fencing_token: "a higher token was granted: stop, and never try again with this one",
+  stale_fencing_token: "a higher token was granted: stop, and do not retry with this token",
   missing_fencing_token: "send the token that you were granted",
-  unknown_resource: "the ledger's database knows no such resource: see docs/guides/gateway.md",
-  token_never_issued: "the token is above every one that was granted: read it again",
+  unknown_resource: "the resource is not registered in the ledger's database: see docs/guides/gateway.md",
+  token_never_issued: "this token was never granted: read the token from the current grant",
   issuer_mismatch: "another cluster issues the tokens of this resource",
-  boundary_closed: "the ledger's database was restarted or restored: wait until it is opened again",
-  token_already_used: "this token has carried its one effect: acquire anew",
+  boundary_closed:
+    "the ledger's database was restarted or restored: retry after the controller reopens the boundary",
+  token_already_used: "this token was already used in Once mode: acquire the resource again",
 };
 
 /** Undefined if the error did not come from the guard. */
@@ -28,8 +29,7 @@ export const ledgerRefusal = (error: unknown): LedgerRefusal | undefined => {
     return undefined;
   const code = guardRefusals[error.sqlstate];
   const { offered, accepted } = error.detail;
-  const tokens =
-    typeof offered === "string" ? `token ${offered}, the mark stands at ${String(accepted)}: ` : "";
+  const tokens = typeof offered === "string" ? `token ${offered}, high-water mark ${String(accepted)}: ` : "";
   return {
     code,
     detail: `nothing was sent. ${tokens}${advice[code]}`,

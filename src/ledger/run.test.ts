@@ -237,7 +237,7 @@ test("never executes an effect twice under faults", async () => {
         const luck = roll();
         if (luck === 0) throw new OutcomeUnknown("never arrived");
         const written = await write();
-        if (luck === 1) throw new OutcomeUnknown("the answer was lost");
+        if (luck === 1) throw new OutcomeUnknown("the response was lost");
         return written;
       };
       const flaky: Ledger = {

@@ -187,7 +187,7 @@ const record = async (
     if ((await surely(deps, write)) !== undefined) return;
     found = await patiently(deps, () => deps.ledger.read(run));
   }
-  throw new OutcomeUnknown("the ledger does not know this effect any more");
+  throw new OutcomeUnknown("the effect is no longer in the ledger");
 };
 
 /** Returns when this version of the claim was first observed. */
@@ -255,7 +255,7 @@ export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promis
       keyOf: (series) => upstreamKey(run, series),
     });
   const first = ask();
-  if (first.outcome !== "send") throw new Error("unreachable: what is not there can be sent");
+  if (first.outcome !== "send") throw new Error("unreachable: a new effect can always be sent");
   const begun = clock.mono();
   /** When the ledger was last read before this send was claimed. */
   let decided = begun;

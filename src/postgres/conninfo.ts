@@ -65,9 +65,9 @@ const jdbcNames = {
 };
 
 export const parseConninfo = (text: string): ParsedSettings => {
-  if (/[\0\uFFFD]/.test(text)) return wrong("it is not UTF-8: save it as that");
+  if (/[\0\uFFFD]/.test(text)) return wrong("invalid encoding: save the file as UTF-8");
   const [bare = "", ...more] = unwrapped(text);
-  if (more.length > 0) return wrong("it has several URLs: keep one");
+  if (more.length > 0) return wrong("found several URLs: keep only one");
   if (/^(?:export\s+)?[A-Z_][A-Z\d_]*\s*=/.test(bare))
     return wrong("no environment variable in it holds a postgres:// URL: set DATABASE_URL");
   if (!scheme.test(bare))
@@ -80,7 +80,7 @@ export const parseConninfo = (text: string): ParsedSettings => {
     return parseUri(bare.replace(scheme, ""), /^jdbc:/i.test(bare));
   } catch {
     // Thrown by decodeURIComponent.
-    return wrong("it cannot be read: write % as %25 where it stands for itself");
+    return wrong("invalid percent-encoding: write a literal % as %25");
   }
 };
 
@@ -103,7 +103,7 @@ const parseUri = (uri: string, isJdbc: boolean): ParsedSettings => {
   }
   const [, places = "", database = "", query = ""] = /^([^/?]*)(?:\/([^?]*))?(?:\?([^]*))?$/.exec(rest) ?? [];
   const hosts = places.split(",").map((place) => /^(?:\[([^\]]+)\]|([^:[\]]*))(?::([^:]*))?$/.exec(place));
-  if (hosts.includes(null)) return wrong("the host cannot be read: write an IPv6 address as [::1]");
+  if (hosts.includes(null)) return wrong("invalid host: write an IPv6 address as [::1]");
   set("host", hosts.map((host) => host?.[1] ?? host?.[2] ?? "").join(","));
   set("port", hosts.map((host) => host?.[3] ?? "").join(","));
   set("dbname", database);
@@ -129,8 +129,7 @@ const parsePairs = (text: string): ParsedSettings => {
     /\s*([^\s=]+)\s*=\s*(?:'((?:[^'\\]|\\[^])*)'|((?:[^\s'\\]|\\[^])(?:[^\s\\]|\\[^])*)?)(?=\s|$)/y;
   while (pair.lastIndex < text.length) {
     const [, key, quoted, plain = ""] = pair.exec(text) ?? [];
-    if (key === undefined)
-      return wrong("it cannot be read: write postgres://user:password@host:5432/database");
+    if (key === undefined) return wrong("invalid syntax: use postgres://user:password@host:5432/database");
     settings.set(key, (quoted ?? plain).replaceAll(/\\([^])/g, "$1"));
   }
   return { ok: true, settings };

@@ -128,7 +128,7 @@ export const openDatabase = (
     // Create the error lazily, because capturing its stack costs more than the rest of this function.
     const cancel = clock.timer(withinMs, () =>
       over.abort(
-        new DatabaseError(sent ? "unknown" : "unreachable", `${where}: no answer within ${withinMs} ms`),
+        new DatabaseError(sent ? "unknown" : "unreachable", `${where}: no response within ${withinMs} ms`),
       ),
     );
     const ended = signal === undefined ? over.signal : AbortSignal.any([over.signal, signal]);
@@ -194,7 +194,7 @@ export const openDatabase = (
       if (!read.success)
         throw new DatabaseError(
           "refused",
-          `${where}: the schema fenceline answers what this version does not know`,
+          `${where}: unexpected result from the schema fenceline: check that its version matches this release`,
         );
       return read.data;
     },
@@ -225,7 +225,10 @@ export const openFirst = async (
       .then(([row]) =>
         row?.writable
           ? undefined
-          : new DatabaseError("unreachable", `${database.where}: it is a standby: name the primary`),
+          : new DatabaseError(
+              "unreachable",
+              `${database.where}: the server is a standby: connect to the primary`,
+            ),
       )
       .catch((error: unknown) => databaseError(error, database.where, false));
     if (failure === undefined) return { ...database, address };

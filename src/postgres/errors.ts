@@ -42,11 +42,10 @@ const known: Record<string, string> = {
   "42P01": "the schema fenceline is missing or older: run fenceline guard install",
   "42883": "the schema fenceline is missing or older: run fenceline guard install",
   "42P06":
-    "a schema fenceline that another role owns is in the way: rename it or drop it first, or, if it is a guard, install as the role that restored it",
+    "the schema fenceline is owned by another role: rename it or drop it first, or, if it is a restored guard, install as the role that restored it",
   "42501": "permission denied: grant the database role that docs/guides/postgresql.md names",
   "42704": "a role of the guard is missing on this server: run fenceline guard install",
-  "42809":
-    "only an ordinary table that is no part of another, or the root of a partitioned one, can be guarded",
+  "42809": "only an ordinary table without a parent, or the root of a partitioned table, can be guarded",
   "25006": readOnlyMessage,
   "40001": "serialization failure; retry the transaction",
   "40P01": "deadlock detected; retry the transaction",
@@ -98,7 +97,7 @@ const maxQuotedLength = 300;
 const describeServerError = (code: string, quoted: string): string => {
   // A standby returns 55000 as well.
   if (code === "55000" && / is guarded for \S+ already$/.test(quoted))
-    return "the table is guarded for another resource already: name that one, or remove its guard first";
+    return "the table is guarded for another resource already: use that resource, or remove the guard first";
   return known[code] ?? (mayQuoteData.test(code) ? "the statement was rejected; see the server log" : quoted);
 };
 
@@ -119,7 +118,7 @@ export const databaseError = (error: unknown, where: string, sent: boolean, pass
     return new DatabaseError(kind, message, code, fence ? detailOf(error) : {}, options);
   }
   if (original.startsWith("SASL: ") && original.includes("client password"))
-    return new DatabaseError("refused", `${where}: it asks for a password, and none is given`);
+    return new DatabaseError("refused", `${where}: the server requires a password, but none was provided`);
   const description =
     original === "The server does not support SSL connections"
       ? "the server does not support TLS: add sslmode=disable if the network is trusted"

@@ -50,7 +50,7 @@ export const serviceSettings = (env: Environment, name: string): ParsedSettings 
   }
   return {
     ok: false,
-    message: `there is no service ${name} in ${files.join(" or ")}: write it there, or name the file by PGSERVICEFILE`,
+    message: `there is no service ${name} in ${files.join(" or ")}: define the service, or set PGSERVICEFILE`,
   };
 };
 

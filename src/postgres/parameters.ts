@@ -84,7 +84,7 @@ export const parameters: Readonly<Record<string, Parameter>> = {
   sslcertmode: { env: "PGSSLCERTMODE", only: ["disable", "allow"] },
   sslcrl: { env: "PGSSLCRL", only: [] },
   sslcrldir: { env: "PGSSLCRLDIR", only: [] },
-  sslpassword: { only: [], instead: "name a key without a passphrase" },
+  sslpassword: { only: [], instead: "use a key without a passphrase" },
   ssl_min_protocol_version: { env: "PGSSLMINPROTOCOLVERSION", only: ["TLSv1", "TLSv1.1", "TLSv1.2"] },
   ssl_max_protocol_version: { env: "PGSSLMAXPROTOCOLVERSION", only: ["TLSv1.3"] },
   ssl: { only: [], instead: "write sslmode=require, or sslmode=disable" },
@@ -108,8 +108,8 @@ export const refusalOf = (settings: Settings, isTenant: boolean): string | undef
     const parameter = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
     if (parameter === undefined)
       return `unknown parameter${canQuote(name, settings) ? ` ${name}` : ""}: correct or remove it`;
-    const { env, local, only, instead = "take it out" } = parameter;
-    if (isTenant && local) return `${name} is for the command line only: take it out`;
+    const { env, local, only, instead = "remove it" } = parameter;
+    if (isTenant && local) return `${name} is for the command line only: remove it`;
     if (only === undefined || only.includes(value) || value === "") continue;
     const shown = isTenant || env === undefined ? name : `${name} (${env})`;
     return only.length === 0

@@ -28,7 +28,7 @@ export class AdministratorNeeded extends SchemaError {
 
   constructor(where: string, statements: readonly string[]) {
     super(
-      `${where}: this login may not make all that the guard needs: an administrator has to run this once, then install again`,
+      `${where}: this database role lacks privileges to install the guard: an administrator has to run the setup SQL once, then install again`,
     );
     this.name = "AdministratorNeeded";
     this.statements = statements;
@@ -84,11 +84,11 @@ const missing = async (
     const own = known.find((migration) => migration.version === version);
     if (own === undefined && row["breaking"] === true)
       throw new SchemaError(
-        `${where}: the schema fenceline is at version ${version}, which this program does not know: use a newer one`,
+        `${where}: the schema fenceline is at version ${version}, which this release does not support: upgrade Fenceline`,
       );
     if (own !== undefined && row["checksum"] !== checksumOf(own))
       throw new SchemaError(
-        `${where}: version ${version} of the schema fenceline is not the one of this program: install with the program that made it`,
+        `${where}: version ${version} of the schema fenceline has an unexpected checksum: use the Fenceline build that installed it`,
       );
   }
   return known.filter(({ version }) => !applied.has(version));
@@ -118,8 +118,8 @@ const tryOut = async (session: Session, where: string): Promise<void> => {
     // The self-test uses its own table, so the server's message cannot expose user data.
     const seen =
       sqlstate === trialFailed
-        ? `SQLSTATE ${String(detail["seen"])} in a trial`
-        : `SQLSTATE ${sqlstate} in a trial: ${messageOf(error)}`;
+        ? `SQLSTATE ${String(detail["seen"])} in the self-test`
+        : `SQLSTATE ${sqlstate} in the self-test: ${messageOf(error)}`;
     throw new SchemaError(`${where}: the guard does not work on this server (${seen}): nothing was changed`);
   }
 };
@@ -138,7 +138,7 @@ const refuseLostTables = async (
     where not exists (select from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relname = name)`);
   if (typeof found?.["lost"] === "string")
     throw new SchemaError(
-      `${where}: the guard has lost tables (${found["lost"]}): restore them, or run fenceline guard remove --all, after which old tokens are believed again, and install again`,
+      `${where}: the guard has lost tables (${found["lost"]}): restore them, or run fenceline guard remove --all and reinstall, which makes stale tokens valid again`,
     );
 };
 
@@ -155,7 +155,7 @@ const bring = async (session: Session, where: string, known: readonly Migration[
     // The installed version still works. `findBypasses` reports the available upgrade.
     if (broken.length === 0 && !due.some(({ breaking }) => breaking)) return [];
     throw new SchemaError(
-      `${where}: a superuser installed the guard, and only one can change it: run fenceline guard install as a superuser`,
+      `${where}: a superuser installed the guard, so this role cannot change it: run fenceline guard install as a superuser`,
     );
   }
   // Restore the installed version's definitions first, because the next migration builds on them.
@@ -204,7 +204,7 @@ const releaseTables = async (session: Session, where: string): Promise<void> => 
   } catch (error) {
     if (databaseError(error, where, true).sqlstate !== "42501") throw error;
     throw new SchemaError(
-      `${where}: a superuser installed the guard: run fenceline guard remove --all as one, or let one grant fenceline_admin to this login`,
+      `${where}: a superuser installed the guard: run fenceline guard remove --all as a superuser, or have a superuser grant fenceline_admin to this role`,
     );
   }
 };

@@ -14,11 +14,11 @@ const read = (text: string, ca?: string, person?: Record<string, string>): unkno
 
 describe("accepts a saved URL", () => {
   test.for([
-    ["as it is", url],
-    ["with a byte-order mark and the line end of Windows", `\uFEFF${url}\r\n`],
+    ["in plain form", url],
+    ["with a byte-order mark and CRLF", `\uFEFF${url}\r\n`],
     ["in quotes", `"${url}"\n`],
-    ["as a variable", `DATABASE_URL=${url}`],
-    ["out of a file with comments and other variables", `# main\nPORT=80\nexport DATABASE_URL='${url}'\n`],
+    ["as an environment variable", `DATABASE_URL=${url}`],
+    ["from a file with comments and other variables", `# main\nPORT=80\nexport DATABASE_URL='${url}'\n`],
     ["with the scheme in capitals", url.replace("postgres", "POSTGRES")],
     ["with a trailing comment", `${url} # staging`],
     ["quoted, with a trailing comment", `DATABASE_URL="${url}" # the "main" one`],
@@ -74,17 +74,17 @@ describe("a URL from a Secret", () => {
   });
 
   test.for([
-    ["postgres://app@/books", "it names no host"],
-    ["postgres://db.shop/books", "it names no user"],
-    ["postgres://app@db.shop", "it must name one database"],
+    ["postgres://app@/books", "the host is missing"],
+    ["postgres://db.shop/books", "the user is missing"],
+    ["postgres://app@db.shop", "specify exactly one database"],
     ["postgres://app@%2Fvar%2Frun/books", "the host must be one name or address"],
     ["postgres://app@db.shop/books?host=/var/run", "the host must be one name or address"],
     ["postgres://app@a,b/books", "the host must be one name or address"],
-    ["service=shop", "service is for the command line only: take it out"],
-    [`${url}?sslrootcert=/etc/passwd`, "sslrootcert is for the command line only: take it out"],
-    [`${url}?sslkey=/key`, "sslkey is for the command line only: take it out"],
-    [`${url}?passfile=/key`, "passfile is for the command line only: take it out"],
-    [`${url}?options=-crole%3Ddba`, "options is for the command line only: take it out"],
+    ["service=shop", "service is for the command line only: remove it"],
+    [`${url}?sslrootcert=/etc/passwd`, "sslrootcert is for the command line only: remove it"],
+    [`${url}?sslkey=/key`, "sslkey is for the command line only: remove it"],
+    [`${url}?passfile=/key`, "passfile is for the command line only: remove it"],
+    [`${url}?options=-crole%3Ddba`, "options is for the command line only: remove it"],
     [`${url}?sslmode=prefer`, "sslmode must be one of disable, require, verify-ca, verify-full"],
     [`${url}?typo=1`, "unknown parameter typo: correct or remove it"],
     ["postgres://app:1/a?secret=1@db/books", "unknown parameter: correct or remove it"],
@@ -99,25 +99,25 @@ describe("a URL from a Secret", () => {
 describe("reports the cause and fix for an invalid URL", () => {
   test.for([
     ["mysql://app@db/books", "it must begin with postgres://"],
-    [`# ${url}`, "it cannot be read: write postgres://user:password@host:5432/database"],
+    [`# ${url}`, "invalid syntax: use postgres://user:password@host:5432/database"],
     [url.replace("pass", "[YOUR-PASSWORD]"), "it contains a placeholder: replace it with the value"],
     ["PORT=80\nDATABASE_URL=", "no environment variable in it holds a postgres:// URL: set DATABASE_URL"],
-    ["hello", "it cannot be read: write postgres://user:password@host:5432/database"],
-    [`${url}\n${url}2`, "it has several URLs: keep one"],
-    [Buffer.from(url, "utf16le").toString(), "it is not UTF-8: save it as that"],
-    ["postgres://app:50%@db/books", "it cannot be read: write % as %25 where it stands for itself"],
+    ["hello", "invalid syntax: use postgres://user:password@host:5432/database"],
+    [`${url}\n${url}2`, "found several URLs: keep only one"],
+    [Buffer.from(url, "utf16le").toString(), "invalid encoding: save the file as UTF-8"],
+    ["postgres://app:50%@db/books", "invalid percent-encoding: write a literal % as %25"],
     [
       "postgres://app:a/b@db/books",
       "the port must be a number from 1 to 65535; write / as %2F in a password",
     ],
-    ["postgres://::1/books", "the host cannot be read: write an IPv6 address as [::1]"],
+    ["postgres://::1/books", "invalid host: write an IPv6 address as [::1]"],
     [`${url}?hostaddr=10.0.0.1`, "hostaddr (PGHOSTADDR) is not supported: write the address as host"],
     [`${url}?sslmod=require`, "unknown parameter sslmod: correct or remove it"],
     [
       `${url}?target_session_attrs=standby`,
       "target_session_attrs (PGTARGETSESSIONATTRS) must be any or read-write or primary: Fenceline writes, so it needs the primary",
     ],
-    [`${url}?sslrootcert=/nonexistent`, "the file of sslrootcert cannot be read"],
+    [`${url}?sslrootcert=/nonexistent`, "cannot read the file specified by sslrootcert"],
     [`${url}?sslmode=require&sslrootcert=system`, "sslrootcert=system needs sslmode=verify-full"],
     [
       `${url}?sslmode=no-verify`,
@@ -125,7 +125,7 @@ describe("reports the cause and fix for an invalid URL", () => {
     ],
     [
       "service=shop",
-      "there is no service shop in /nonexistent/.pg_service.conf: write it there, or name the file by PGSERVICEFILE",
+      "there is no service shop in /nonexistent/.pg_service.conf: define the service, or set PGSERVICEFILE",
     ],
   ])("%j", ([text = "", message]) => {
     expect(read(text, undefined, home)).toBe(`database URL: ${message}`);
@@ -137,12 +137,12 @@ test("warns CLI users about an unverified server and ignored parameters", () => 
     const parsed = parseDatabaseUrl(text, ca, home);
     return parsed.ok ? parsed.notes : parsed.message;
   };
-  expect(notes(url)).toEqual(["db.shop need not prove who it is: add sslmode=verify-full to the URL"]);
+  expect(notes(url)).toEqual(["db.shop is not authenticated by TLS: add sslmode=verify-full to the URL"]);
   expect(notes(url, "a certificate")).toEqual([]);
   expect(notes(`${url}?sslmode=prefer`)).toEqual([]);
   expect(notes("postgres://app@127.0.0.1/books")).toEqual([]);
   expect(notes(`${url}?sslmode=require&schema=shop`)).toEqual([
-    "schema in the URL is not used: write --table schema.table",
+    "the schema parameter in the URL is ignored: use --table schema.table",
   ]);
 });
 

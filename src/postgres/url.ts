@@ -83,7 +83,7 @@ type HostPort = Pick<DatabaseAddress, "host" | "port">;
 const hostsOf = (settings: Settings): HostPort[] | string => {
   const hosts = (settings.get("host") ?? "").split(",").map((host) => host.trim());
   const ports = (settings.get("port") ?? "").split(",").map((port) => port.trim() || "5432");
-  if (ports.length > 1 && ports.length !== hosts.length) return "it must name one port, or one for each host";
+  if (ports.length > 1 && ports.length !== hosts.length) return "specify one port, or one for each host";
   if (!ports.every((port) => /^\d{1,5}$/.test(port) && Number(port) > 0 && Number(port) < 65_536))
     return "the port must be a number from 1 to 65535; write / as %2F in a password";
   if (hosts.some((host) => /[@\\]/.test(host))) return "the host must be a name or an address";
@@ -111,7 +111,7 @@ const securityOf = (settings: Settings, env: Environment, ownCa: string | undefi
     ownCa ?? (isSystem ? tls.getCACertificates("system").join("\n") : file("sslrootcert", "root.crt"));
   const cert = file("sslcert", "postgresql.crt");
   const key = cert === undefined ? undefined : file("sslkey", "postgresql.key");
-  if (unread.length > 0) return `the file of ${unread.join(" and ")} cannot be read`;
+  if (unread.length > 0) return `cannot read the file specified by ${unread.join(" and ")}`;
   const certificate = cert === undefined || key === undefined ? undefined : { cert, key };
   const secured = strict("require", settings, ca);
   if (asked === "prefer" || asked === "allow") {
@@ -149,8 +149,8 @@ export const parseDatabaseUrl = (text: string, ca?: string, person?: Environment
   const [user = "", database = "", password = ""] = ["user", "dbname", "password"].map((name) =>
     settings.get(name),
   );
-  if (user === "") return wrong("it names no user");
-  if (database === "" || database.includes("/")) return wrong("it must name one database");
+  if (user === "") return wrong("the user is missing");
+  if (database === "" || database.includes("/")) return wrong("specify exactly one database");
   if ([user, database, password, ...places.map(({ host }) => host)].some((part) => controls.test(part)))
     return wrong("it contains control characters");
   const login = { user, database, password };
@@ -180,7 +180,7 @@ const ofTenant = (
   login: LoginSettings,
   ca: string | undefined,
 ): ParsedAddress => {
-  if (place === undefined || place.host === "") return wrong("it names no host");
+  if (place === undefined || place.host === "") return wrong("the host is missing");
   // A path would select a Unix socket on the controller's machine.
   if (more.length > 0 || place.host.includes("/")) return wrong("the host must be one name or address");
   const mode = settings.get("sslmode") || "verify-full";
@@ -217,13 +217,17 @@ const ofPerson = (
     };
     return (host.startsWith("/") ? (["disable"] as const) : modes).map((sslmode) => ({ ...common, sslmode }));
   });
-  if (address === undefined) return wrong("it names no host");
+  if (address === undefined) return wrong("the host is missing");
   const notes = [
-    ...(isOpen ? [`${passwords} was not read, because others can: chmod 600 ${passwords}`] : []),
-    ...(settings.has("schema") ? ["schema in the URL is not used: write --table schema.table"] : []),
+    ...(isOpen
+      ? [`${passwords} was ignored because it has group or world access: run chmod 600 ${passwords}`]
+      : []),
+    ...(settings.has("schema")
+      ? ["the schema parameter in the URL is ignored: use --table schema.table"]
+      : []),
     ...(settings.has("sslmode") || modes.length === 1 || isNearby(address.host)
       ? []
-      : [`${address.host} need not prove who it is: add sslmode=verify-full to the URL`]),
+      : [`${address.host} is not authenticated by TLS: add sslmode=verify-full to the URL`]),
   ];
   return { ok: true, address, others, notes };
 };

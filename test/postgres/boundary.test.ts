@@ -114,7 +114,7 @@ test("reports unknown for a locked table, but still detects a bypass", async () 
   await busy.query(`begin; lock table ${table}`);
   expect(await boundary.verify()).toMatchObject({
     outcome: "open",
-    message: expect.stringContaining("worker may put triggers on"),
+    message: expect.stringContaining("worker can create triggers on"),
   });
   await busy.query("rollback");
   await db.admin.query(`revoke trigger on ${table} from worker`);

@@ -410,7 +410,10 @@ describe("OnFirstWrite", () => {
     expect(await trust()).toEqual([]);
     await db.admin.query("create role another login in role fenceline_worker");
     const [found] = await trust();
-    expect(found).toMatchObject({ state: "warning", door: expect.stringContaining("can raise the mark") });
+    expect(found).toMatchObject({
+      state: "warning",
+      door: expect.stringContaining("can raise the high-water mark"),
+    });
     await db.admin.query(found?.closeWith ?? "");
     expect(await trust()).toEqual([]);
     await db.admin.query("drop role another");

@@ -168,7 +168,7 @@ describe("fenceline guard", () => {
       end loop; end $$`);
     const { code, stdout } = await guard("verify", ...orders);
     expect(code).toBe(1);
-    expect(stdout.split("\n").filter((line) => line.includes("have another owner"))).toEqual([
+    expect(stdout.split("\n").filter((line) => line.includes("have an unexpected owner"))).toEqual([
       expect.stringMatching(/: enter, judge, refuse$/),
     ]);
   });

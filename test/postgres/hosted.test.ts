@@ -88,7 +88,7 @@ describe("a server with restricted system functions", () => {
   test("rolls back the installation if the self-test fails", async () => {
     const { database, admin } = await hosted("pg_postmaster_start_time()");
     await expect(migrate(database)).rejects.toThrow(
-      /^\S+: the guard does not work on this server \(SQLSTATE 42501 in a trial: permission denied for function pg_postmaster_start_time\): nothing was changed$/,
+      /^\S+: the guard does not work on this server \(SQLSTATE 42501 in the self-test: permission denied for function pg_postmaster_start_time\): nothing was changed$/,
     );
     expect(await admin("select from pg_namespace where nspname = 'fenceline'")).toEqual([]);
     await database.end();
@@ -114,7 +114,7 @@ test("membership options determine which roles are workers and can act as owners
   expect(logins?.writers).toContain("keeper");
   expect(logins?.writers).not.toContain("heir");
   for (const [grant, door] of [
-    ["owner to worker with admin true, inherit false, set false", "worker worker may give itself owner"],
+    ["owner to worker with admin true, inherit false, set false", "worker worker can grant itself owner"],
     ["owner to worker with inherit false, set true", `worker worker can act as the owner of ${table}`],
     ["owner to worker with inherit true, set false", `worker worker can act as the owner of ${table}`],
     ["fenceline_issuer to worker", "worker worker can act as fenceline_issuer"],

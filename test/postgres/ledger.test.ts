@@ -33,7 +33,7 @@ afterAll(async () => {
 
 for (const [name, make] of [
   ["PostgreSQL", () => makePostgresLedger(worker)],
-  ["PostgreSQL, with shared statements", () => makeSharingLedger(shared, systemClock)],
+  ["PostgreSQL, with batching", () => makeSharingLedger(shared, systemClock)],
 ] as const)
   ledgerContract(name, async () => {
     const { resource } = await db.guarded(7);

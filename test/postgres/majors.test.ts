@@ -131,7 +131,7 @@ const byPerson = async (major: Major, place: Ground, person: Person): Promise<st
     });
     expect(await world.admin("select from pg_namespace where nspname = 'fenceline'")).toEqual([]);
     await world.admin(refused.stdout);
-    seen = "installed, after an administrator ran what was printed";
+    seen = "installed after an administrator ran the printed SQL";
   }
   expect(await install(world, login, "orders")).toMatchObject({ code: 0, stderr: "" });
   // Before PostgreSQL 16, ADMIN OPTION on a role cannot be separated from its privileges.
@@ -154,14 +154,14 @@ const byOwner = async (place: Ground, change: string): Promise<string> => {
     expect(await install(world, "postgres", table)).toMatchObject({ code: 0, stderr: "" });
   expect(await world.guard("shop", "remove", "--all")).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining("let one grant fenceline_admin to this login"),
+    stderr: expect.stringContaining("have a superuser grant fenceline_admin to this role"),
   });
   await world.admin(change);
   const { code, stdout } = await world.guard("shop", "remove", "--all");
   expect([code, stdout]).toEqual([0, expect.stringContaining("only a superuser can remove")]);
   for (const table of resources) expect(await world.as("app", write(table))).toBe("00000");
   await expectRemoved(world, "postgres", resources);
-  return "installed, and off the owner's tables";
+  return "installed, then removed from the owner's tables";
 };
 
 const dropRoles = `do $$ declare name text; begin
@@ -241,8 +241,8 @@ const byRestore = async (
     for (const table of arrived) expect(await world.as("app", write(table, 41))).toBe("FNC07");
   for (const table of arrived) await expectGuarded(world, by, table);
   await expectRemoved(world, by, arrived);
-  const until = bare === "00000" ? "open, as verify says, until" : "refused without a token until";
-  return needs === "nothing" ? "guarded at once" : `${until} install`;
+  const until = bare === "00000" ? "reported as open until" : "rejects writes without a token until";
+  return needs === "nothing" ? "guarded immediately" : `${until} install`;
 };
 
 const sources = ["guarded by a superuser", "guarded by an owner", "guarded by version 1"] as const;
@@ -256,7 +256,7 @@ interface Cell {
 /** Changes that let a table owner remove a guard that a superuser installed. */
 const removals = {
   "superuser installs it, owner with fenceline_admin removes it": "grant fenceline_admin to shop",
-  "superuser installs it, owner removes what is left of it": `drop event trigger fenceline_ddl;
+  "superuser installs it, owner removes the damaged guard": `drop event trigger fenceline_ddl;
     drop event trigger fenceline_drop; drop function fenceline.unguard; drop table fenceline.guarded`,
 };
 

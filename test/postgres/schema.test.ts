@@ -53,7 +53,7 @@ test("rejects a newer schema only if it has a breaking migration", async () => {
   ]);
   const unknown = migrate(database);
   await expect(unknown).rejects.toThrow(SchemaError);
-  await expect(unknown).rejects.toThrow(`at version ${version}, which this program does not know`);
+  await expect(unknown).rejects.toThrow(`at version ${version}, which this release does not support`);
 });
 
 test("rejects a schema version with a different checksum", async () => {
@@ -61,7 +61,7 @@ test("rejects a schema version with a different checksum", async () => {
   const database = db.open("postgres");
   await migrate(database, [...migrations, next]);
   const other = [...migrations, { ...next, statements: [] }];
-  await expect(migrate(database, other)).rejects.toThrow(/version \d+ .* is not the one of this program/);
+  await expect(migrate(database, other)).rejects.toThrow(/version \d+ .* has an unexpected checksum/);
 });
 
 test("removal leaves no guard objects and makes tables writable", async () => {
@@ -92,7 +92,7 @@ test("does not install into a fenceline schema owned by another role", async () 
   });
   await server.admin((client) => client.query("create schema fenceline authorization squatter"), "squatted");
   const database = openServer(server, "postgres", "squatted");
-  await expect(migrate(database)).rejects.toThrow(/another role owns is in the way: rename it or drop it/);
+  await expect(migrate(database)).rejects.toThrow(/owned by another role: rename it or drop it/);
   await database.end();
 });
 

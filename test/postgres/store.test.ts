@@ -88,7 +88,7 @@ describe("a server that fails between and within statements", () => {
       const way = (["down", "up", undefined] as const)[round % 3];
       const hole = way === undefined ? undefined : proxy.halfOpen(way);
       const asked = store.reserve("shop/cut", 3n, noToken);
-      if (way === "down") await until("the server to have done it", 10_000, idle);
+      if (way === "down") await until("the server to finish the reservation", 10_000, idle);
       if (way !== undefined) proxy.cut();
       hole?.heal();
       blocks.push(await asked);

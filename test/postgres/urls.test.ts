@@ -282,7 +282,7 @@ describe("fenceline guard", () => {
     const url = filled("postgres://keeper@127.0.0.1:PLAIN/shop");
     const { code, stderr } = await install({ FENCELINE_DATABASE_URL: url });
     expect(code).toBe(1);
-    expect(stderr).toMatch(/^fenceline: \S+: it asks for a password, and none is given[^\n]*\n$/);
+    expect(stderr).toMatch(/^fenceline: \S+: the server requires a password, but none was provided[^\n]*\n$/);
   });
 
   test("reports a standby, or skips it if the primary is listed", async () => {
@@ -291,7 +291,7 @@ describe("fenceline guard", () => {
     const url = `postgres://postgres@127.0.0.1:${standby.port}/postgres`;
     expect(await install({ FENCELINE_DATABASE_URL: url })).toMatchObject({
       code: 6,
-      stderr: expect.stringMatching(/^fenceline: \S+: it is a standby: name the primary\n$/),
+      stderr: expect.stringMatching(/^fenceline: \S+: the server is a standby: connect to the primary\n$/),
     });
     const both = `postgres://postgres@127.0.0.1:${standby.port},localhost:${secured.port}/postgres`;
     expect(await install({ FENCELINE_DATABASE_URL: both })).toMatchObject(done);

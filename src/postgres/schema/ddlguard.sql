@@ -1,7 +1,9 @@
--- Event triggers that keep the owners of guarded tables from opening them, also for a moment that nobody would see.
--- Only a superuser can make them; where another login installs, `findBypasses` says what that leaves open. The function
--- belongs to the superuser, because whatever runs in an event trigger runs in the sessions of superusers too. So does what
--- it reads, and the schema, whose owner could drop both; `fenceline_owner` keeps the rights that its functions need.
+-- The DDL guard: event triggers that stop table owners from disabling the guard, even briefly and undetectably. Only a
+-- superuser can create them; otherwise `findBypasses` reports a warning. Event triggers also run in superuser sessions,
+-- so the superuser owns the function, the table it reads, and the schema, whose owner could drop both.
+-- `fenceline_owner` keeps the privileges that its functions need.
+--
+-- Do not edit the function body, including its comments: `findBypasses` compares it with the installed one.
 
 do $do$
 begin

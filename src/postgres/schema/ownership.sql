@@ -1,5 +1,6 @@
--- The schema and all in it belong to `fenceline_owner` while the guard is installed, whoever restored it; the doorkeeper
--- takes its part afterwards. What a superuser installed stays as it is where no superuser is at hand.
+-- Transfers the schema and its objects to `fenceline_owner` during installation, regardless of which role restored
+-- them. ddlguard.sql then transfers some back to the superuser. A non-superuser leaves a superuser's installation
+-- unchanged.
 
 do $do$
 declare
@@ -17,7 +18,7 @@ begin
       return;
     end if;
     raise exception using errcode = '42P06', message = format('the schema fenceline belongs to %I', holder.rolname),
-      hint = 'Whoever owns it could change the guard: rename it or drop it first, or install as that role if it restored it.';
+      hint = 'The schema owner could modify the guard: rename it or drop it first, or install as that role if it restored it.';
   end if;
   if super then
     drop event trigger if exists fenceline_ddl;
@@ -29,7 +30,7 @@ begin
   for what in
     select format('alter %s %s owner to fenceline_owner', case c.relkind when 'S' then 'sequence' else 'table' end, c.oid::regclass)
       from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relkind in ('r', 'S')
-        -- A sequence of a column goes with its table. In PostgreSQL 14 a table with computed columns depends on itself.
+        -- An owned sequence follows its table. In PostgreSQL 14, a table with generated columns depends on itself.
         and c.relowner <> 'fenceline_owner'::regrole and not exists (select from pg_depend d where d.classid = 'pg_class'::regclass and d.objid = c.oid
         and d.refclassid = 'pg_class'::regclass and d.refobjid <> c.oid and d.deptype in ('a', 'i'))
     union all

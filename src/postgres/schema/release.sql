@@ -1,5 +1,5 @@
--- For an owner who may not drop the schema: takes the guard off the tables that are its own. Where it may not unguard them, or
--- the function is gone, it drops the triggers, which only the DDL guard refuses.
+-- Unguards the caller's tables when the caller cannot drop the schema. If `unguard` is missing or not permitted, drops
+-- the triggers directly, which succeeds unless the DDL guard is installed.
 
 do $do$
 declare

@@ -1,5 +1,5 @@
--- Makes the roles, and lets who installs act as the owner, now and at the next version. Since PostgreSQL 16 whoever makes
--- a role administers it, which is neither inheriting it nor SET ROLE: it gives itself both.
+-- Creates the roles and lets the installing role act as the owner, including for later upgrades. Since PostgreSQL 16, a
+-- role's creator gets ADMIN but neither INHERIT nor SET, so it grants itself both.
 
 do $do$
 declare
@@ -35,27 +35,27 @@ begin
       when insufficient_privilege or undefined_object then refused := true;
     end;
   end loop;
-  -- For the schema. An owner of the database may always.
+  -- Creating the schema requires CREATE, which the database owner has by default.
   if to_regnamespace('fenceline') is null and not has_database_privilege(current_database(), 'CREATE') then
     due := array_append(due, format('grant create on database %I to %I', current_database(), current_user));
     refused := true;
   end if;
   if refused then
     if modern then
-      -- What a role with CREATEROLE has of the roles that it made: it may grant them.
+      -- Allow granting these roles, as if the installer had created them with CREATEROLE.
       due := array_append(due, format('grant fenceline_worker, fenceline_issuer, fenceline_reader to %I', current_user)
         || ' with admin true, inherit false, set false');
     end if;
     raise exception using errcode = 'FNC10', message = 'administrator_needed',
       detail = json_build_object('statements', due)::text,
-      hint = 'An administrator has to run the statements of the detail once.';
+      hint = 'An administrator has to run the statements in DETAIL once.';
   end if;
-  -- Ending those who hold up an advance.
+  -- Needed to terminate sessions that block an advance.
   if not pg_has_role('fenceline_owner', 'pg_signal_backend', 'USAGE') then
     begin
       grant pg_signal_backend to fenceline_owner;
     exception when insufficient_privilege then
-      raise notice 'fenceline.evict can end nobody until an administrator runs: grant pg_signal_backend to fenceline_owner';
+      raise notice 'fenceline.evict cannot terminate blocking sessions until an administrator runs: grant pg_signal_backend to fenceline_owner';
     end;
   end if;
 end

@@ -1,17 +1,17 @@
--- Every way past the guard that this database leaves open: read from its catalogs, not from functions that somebody may
--- have changed. Any role of ours but the worker may ask. Bits of pg_trigger.tgtype: row 1, before 2, insert 4, delete 8,
--- update 16, truncate 32.
+-- Lists the guard bypasses in this database. Reads the catalogs instead of calling functions that may have been
+-- modified. Every Fenceline role except the worker can run it. Bits of pg_trigger.tgtype: row 1, before 2, insert 4,
+-- delete 8, update 16, truncate 32.
 
 with recursive
 k as (select id, resource, issuer, mode, advance from fenceline.mark where resource = :'resource'),
 own as (
-  -- Where a name leads today is asked of the catalog: to_regclass fails where this role may not use the schema.
+  -- Resolve names through the catalog, because to_regclass fails without USAGE on the schema.
   select g.relid, g.name, k.id, k.resource, c.relowner, c.relkind = 'p' as partitioned, c.relnamespace as schema_id,
     c.nspname, c.nspowner, c.oid is not null as there,
     (select x.oid from pg_class x join pg_namespace y on y.oid = x.relnamespace
       where (y.nspname, x.relname) = ((parse_ident(g.name))[1], (parse_ident(g.name))[2])) as named
   from fenceline.guarded g join k on k.resource = g.resource
-    -- Another table may have the number of one that was dropped, or that was restored from elsewhere.
+    -- After a drop or a restore, another table may have the registered OID.
     left join (select x.*, n.nspname, n.nspowner from pg_class x join pg_namespace n on n.oid = x.relnamespace) c
       on c.oid = g.relid and (array[c.nspname, c.relname]::text[] = parse_ident(g.name) or exists (select from pg_trigger t where t.tgrelid = c.oid and t.tgname = 'fenceline_statement'
       and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00'))
@@ -34,7 +34,7 @@ due as (
     union all select 'fenceline_apply', 31, 'R', 'fenceline.judge_row()' where not p.partitioned
   ) e where p.relkind in ('r', 'p')
 ),
--- Who may use what a role may: by inheriting it, or by SET ROLE. Since PostgreSQL 16 a member may also only administer.
+-- Memberships that confer privileges through INHERIT or SET ROLE. Since PostgreSQL 16, a membership can be ADMIN-only.
 link as (
   select m.member, m.roleid from pg_auth_members m cross join to_jsonb(m) j
     where coalesce((j ->> 'inherit_option')::boolean, true) or coalesce((j ->> 'set_option')::boolean, true)
@@ -49,7 +49,7 @@ worker as (
   select r.oid, r.rolname, r.rolsuper, format('%I', r.rolname) as called
   from pg_roles r join granted g on g.oid = r.oid where r.rolcanlogin
 ),
--- All that a worker can be, with the membership that leads there from those that make it a worker.
+-- Every role a worker can act as, with the first membership on that path that it does not need as a worker.
 acts as (
   select w.oid as worker, w.oid as role, null::oid as member, null::oid as gained from worker w
   union select a.worker, l.roleid, coalesce(a.member, x.member), coalesce(a.gained, x.gained)
@@ -57,7 +57,7 @@ acts as (
       cross join lateral (select case when o then l.member end as member, case when o then l.roleid end as gained
         from (select l.roleid not in (select g.oid from granted g) as o) y) x
 ),
--- Since PostgreSQL 16 a membership ends only by the name of who granted it.
+-- Since PostgreSQL 16, revoking a membership requires naming its grantor.
 membership as (
   select m.member, m.roleid, m.admin_option, format('%I from %I', r.rolname, u.rolname) ||
       case when current_setting('server_version_num')::integer >= 160000 then format(' granted by %I', g.rolname) else '' end as called
@@ -67,7 +67,7 @@ reach as (
   select a.worker, a.role, string_agg(distinct 'revoke ' || m.called, '; ') as cut
   from acts a left join membership m on (m.member, m.roleid) = (a.member, a.gained) group by a.worker, a.role
 ),
--- Roles that can open a guard, whatever they own.
+-- Roles that can bypass the guard regardless of ownership.
 powerful as (
   select r.oid, r.rolname from pg_roles r where r.rolsuper or r.rolname in ('fenceline_owner', 'fenceline_admin', 'fenceline_issuer',
     'pg_read_all_data', 'pg_write_all_data', 'pg_write_server_files', 'pg_execute_server_program')
@@ -84,7 +84,7 @@ select 'unguarded' as kind, case when e.there then format('%I.%I is not guarded 
     and (parse_ident(o.name))[1] = w.nspname and (parse_ident(o.name))[2] = w.relname)
 union all
 select 'swapped', format(case when o.named is not null then 'another table took the name of %s, which is guarded'
-    when o.there then '%s, which is guarded, has another name now' else '%s, which was guarded, was dropped' end, o.name), 'open',
+    when o.there then 'the guarded table %s was renamed' else '%s, which was guarded, was dropped' end, o.name), 'open',
   case when o.named is not null then format('select fenceline.guard(%L, %L)', o.name, o.resource)
     when o.there then format('select fenceline.guard(%s::regclass, %L)', o.relid, o.resource)
     else format('select fenceline.unguard(%s::regclass)', o.relid) end
@@ -94,7 +94,7 @@ select 'trigger', format('%s: trigger %s is %s', d.called, d.tgname, case
     when t.oid is null then 'missing'
     when t.tgenabled = 'D' then 'disabled'
     when t.tgenabled <> d.enabled then 'not enabled ' || case d.enabled when 'A' then 'always' else 'for logical apply' end
-    else 'not ours' end), 'open',
+    else 'modified' end), 'open',
   format('select fenceline.guard(%L, %L)', d.name, d.resource)
   from due d left join pg_trigger t on t.tgrelid = d.oid and t.tgname = d.tgname
   where (t.tgtype, t.tgenabled, t.tgfoid, t.tgargs, t.tgattr::text) is distinct from
@@ -102,41 +102,41 @@ select 'trigger', format('%s: trigger %s is %s', d.called, d.tgname, case
         convert_to(d.resource, getdatabaseencoding()) || '\x00', '')
     or t.tgqual is not null
 union all
-select 'whole', format('%s is a part of %I.%I too: what is written through that is not judged', p.called, n.nspname, w.relname), 'open',
+select 'whole', format('%s is a partition or child of %I.%I: writes through that parent are not checked', p.called, n.nspname, w.relname), 'open',
   case when w.relkind = 'p' then format('alter table %I.%I detach partition %s', n.nspname, w.relname, p.called)
     else format('alter table %s no inherit %I.%I', p.called, n.nspname, w.relname) end
   from part p join pg_inherits i on i.inhrelid = p.oid
     join pg_class w on w.oid = i.inhparent join pg_namespace n on n.oid = w.relnamespace
   where not exists (select from member m where m.root = p.root and m.oid = i.inhparent)
 union all
-select 'foreign', format('%s, a part of %s, is a foreign table: what it holds is written elsewhere', p.called, p.name), 'open',
+select 'foreign', format('%s, a partition or child of %s, is a foreign table: its rows can be changed on the remote server', p.called, p.name), 'open',
   format('alter table %s detach partition %s', p.name, p.called)
   from part p where p.relkind = 'f'
 union all
-select 'rule', format('rule %s on %s rewrites what is written', r.rulename, p.called), 'open',
+select 'rule', format('rule %s on %s rewrites write statements', r.rulename, p.called), 'open',
   format('drop rule %I on %s', r.rulename, p.called)
   from part p join pg_rewrite r on r.ev_class = p.oid where r.ev_type <> '1'
 union all
-select 'subscription', format('a subscription applies rows to %s: each is refused, and it tries for ever', p.called), 'warning',
+select 'subscription', format('a subscription applies rows to %s: the guard rejects them, so replication retries indefinitely', p.called), 'warning',
   format('alter subscription %I disable', s.subname)
   from part p join pg_subscription_rel sr on sr.srrelid = p.oid join pg_subscription s on s.oid = sr.srsubid
 union all
-select 'probe', format('the probe may not try %s', o.name), 'warning', case
+select 'probe', format('the probe lacks privileges on %s', o.name), 'warning', case
     when not has_schema_privilege('fenceline_prober', o.schema_id, 'USAGE')
       then format('grant usage on schema %I to fenceline_prober', o.nspname)
     else format('select fenceline.guard(%L, %L)', o.name, o.resource) end
   from own o where o.there and not (has_schema_privilege('fenceline_prober', o.schema_id, 'USAGE')
     and has_table_privilege('fenceline_prober', o.relid, 'UPDATE'))
 union all
-select 'issuer', format('no controller has issued for %s: a token dies with the first write above it, and a restore is not noticed', k.resource),
+select 'issuer', format('no controller has issued tokens for %s: a token stays valid until a write uses a higher one, and restores are not detected', k.resource),
   'warning', '-- declare a FencedResource with this database'
   from k where k.issuer is null
 union all
-select 'trust', format('each login with fenceline_worker can raise the mark of %s, and so lock out its holder', k.resource), 'warning',
+select 'trust', format('any role with fenceline_worker can raise the high-water mark of %s and lock out its holder', k.resource), 'warning',
   format('select fenceline.configure(%L, %L, %L)', k.resource, k.mode, 'OnGrant')
   from k where k.issuer is not null and k.advance = 'OnFirstWrite' and (select count(*) from worker) > 1
     union all 
-select 'role', format('worker %s is a superuser: nothing holds it', w.called), 'open', format('alter role %s nosuperuser', w.called)
+select 'role', format('worker %s is a superuser and can disable the guard', w.called), 'open', format('alter role %s nosuperuser', w.called)
   from worker w where w.rolsuper
 union all
 select 'owner', format('worker %s can act as the owner of %s', w.called, p.called), 'open',
@@ -152,7 +152,7 @@ select 'owner', format('worker %s can act as the owner of schema %s, and drop %s
   from worker w join reach a on a.worker = w.oid join own o on o.there and o.nspowner = a.role
   where not w.rolsuper and not exists (select from reach x where x.worker = w.oid and x.role = o.relowner)
 union all
-select 'owner', format('worker %s may put triggers on %s', w.called, p.called), 'open',
+select 'owner', format('worker %s can create triggers on %s', w.called, p.called), 'open',
     format('revoke trigger on %s from %s', p.called, (select string_agg(distinct coalesce(format('%I', r.rolname), 'public'), ', ')
       from pg_class c cross join aclexplode(c.relacl) x left join pg_roles r on r.oid = x.grantee
       where c.oid = p.oid and x.privilege_type = 'TRIGGER' and x.grantee <> c.relowner))
@@ -163,12 +163,12 @@ select 'role', format('worker %s can act as %s', w.called, r.rolname), 'open', a
   from worker w join reach a on a.worker = w.oid join powerful r on r.oid = a.role
   where not w.rolsuper
 union all
-select 'role', format('worker %s may give itself other roles', w.called), 'open', format('alter role %s nocreaterole', w.called)
+select 'role', format('worker %s can grant itself other roles', w.called), 'open', format('alter role %s nocreaterole', w.called)
   from worker w join pg_roles r on r.oid = w.oid
   where not w.rolsuper and r.rolcreaterole and current_setting('server_version_num')::integer < 160000
 union all
--- Since PostgreSQL 16: who only administers a role is one statement away from being it.
-select distinct 'role', format('worker %s may give itself %s', w.called, r.rolname), 'open', coalesce(a.cut, 'revoke admin option for ' || m.called)
+-- Since PostgreSQL 16, an ADMIN-only member can grant itself the role.
+select distinct 'role', format('worker %s can grant itself %s', w.called, r.rolname), 'open', coalesce(a.cut, 'revoke admin option for ' || m.called)
   from worker w join reach a on a.worker = w.oid join membership m on m.member = a.role and m.admin_option join pg_roles r on r.oid = m.roleid
   where not w.rolsuper and not exists (select from reach x where x.worker = w.oid and x.role = r.oid)
     and (r.oid in (select x.oid from powerful x) or exists (select from part p where p.relowner = r.oid) or exists (select from own o where o.nspowner = r.oid))
@@ -180,42 +180,42 @@ select 'role', format('worker %s may run fenceline.%s', w.called, p.proname), 'o
     and has_function_privilege(w.oid, p.oid, 'EXECUTE')
     and not exists (select from reach a join powerful r on r.oid = a.role where a.worker = w.oid)
 union all
-select 'role', format('worker %s may touch the guard''s own tables', w.called), 'open', format('revoke all on all tables in schema fenceline from public, %s', w.called)
+select 'role', format('worker %s can access the guard''s internal tables', w.called), 'open', format('revoke all on all tables in schema fenceline from public, %s', w.called)
   from worker w where not w.rolsuper and (has_any_column_privilege(w.oid, 'fenceline.mark', 'SELECT')
       or exists (select from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relkind = 'r'
         and has_table_privilege(w.oid, c.oid, 'INSERT, UPDATE, DELETE, TRUNCATE, TRIGGER')))
     and not exists (select from reach a join powerful r on r.oid = a.role where a.worker = w.oid)
 union all
-select 'function', format(case when f.changed then 'functions of the schema fenceline are not those that were installed: %s'
-    else 'functions of the schema fenceline have another owner, or others may call them: %s' end, string_agg(f.name, ', ' order by f.name)), 'open', '-- run fenceline guard install'
+select 'function', format(case when f.changed then 'functions of the schema fenceline are missing or modified: %s'
+    else 'functions of the schema fenceline have an unexpected owner or EXECUTE privileges: %s' end, string_agg(f.name, ', ' order by f.name)), 'open', '-- run fenceline guard install'
   from (:changed_functions) f group by f.changed
 union all
-select 'rights', 'rights on the tables of the guard are missing: who needs them cannot write', 'open', '-- run fenceline guard install'
+select 'rights', 'privileges on the guard''s schema or tables are missing, so valid writes can fail', 'open', '-- run fenceline guard install'
   where not (has_schema_privilege('fenceline_owner', 'fenceline', 'USAGE') and has_schema_privilege('fenceline_worker', 'fenceline', 'USAGE')
     and has_schema_privilege('fenceline_issuer', 'fenceline', 'USAGE') and has_table_privilege('fenceline_issuer', 'fenceline.guarded', 'SELECT')
     and not exists (select from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relkind = 'r' and not has_table_privilege('fenceline_owner', c.oid, 'UPDATE')))
 union all
-select 'version', format('the schema fenceline is at version %s, and this program brings %s', v.here, :latest), 'warning',
+select 'version', format('the schema fenceline is at version %s, and version %s is available', v.here, :latest), 'warning',
   '-- run fenceline guard install'
   from (select :version_here as here) v where v.here < :latest
 union all
-select 'version', format('the schema fenceline is at version %s, which this program does not know: nobody looked at its functions', v.newer),
-  'warning', '-- use the program that installed it'
+select 'version', format('the schema fenceline is at version %s, which is newer than this release: its functions were not verified', v.newer),
+  'warning', '-- use the Fenceline release that installed it'
   from (select :newer_here as newer) v where v.newer is not null
 union all
-select 'ddl', 'the owners of guarded tables can switch a guard off for a moment, or rewrite rows', 'warning',
+select 'ddl', 'the owners of guarded tables can temporarily disable the guard or rewrite rows', 'warning',
   '-- run fenceline guard install as a superuser'
   where (select count(*) from pg_event_trigger e join pg_proc p on p.oid = e.evtfoid join pg_roles r on r.oid = p.proowner
     where e.evtname in ('fenceline_ddl', 'fenceline_drop', 'fenceline_rewrite') and e.evtenabled = 'A'
       and p.pronamespace = 'fenceline'::regnamespace and p.proname = 'doorkeeper' and p.prosecdef
       and r.rolsuper and md5(p.prosrc) = md5(:'ddl_guard')) < 3
 union all
-select 'evict', 'whoever holds up an advance cannot be ended', 'warning', 'grant pg_signal_backend to fenceline_owner'
+select 'evict', 'sessions that block an ownership transfer cannot be terminated', 'warning', 'grant pg_signal_backend to fenceline_owner'
   where not pg_has_role('fenceline_owner', 'pg_signal_backend', 'USAGE')
 union all
-select 'prepared', 'a prepared transaction can hold up an advance without a bound', 'warning', 'alter system set max_prepared_transactions = 0'
+select 'prepared', 'a prepared transaction can block an ownership transfer indefinitely', 'warning', 'alter system set max_prepared_transactions = 0'
   where current_setting('max_prepared_transactions')::integer > 0
 union all
-select 'storage', name || ' is off: after a crash of the machine the marks may be damaged', 'warning', format('alter system set %I = on', name)
+select 'storage', name || ' is off: a host crash can corrupt the high-water marks', 'warning', format('alter system set %I = on', name)
   from unnest(array['fsync', 'full_page_writes']) name where current_setting(name) = 'off') found
     order by state, array_position(string_to_array(:'kinds', ' '), kind), door

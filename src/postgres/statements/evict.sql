@@ -1,4 +1,4 @@
--- Ends those who hold up this login's waiting advance of a resource.
+-- Terminates sessions that block this database role's waiting advance of a resource.
 
 select e.blocker as pid, e.prepared, e.ended
 from pg_catalog.pg_locks l, fenceline.evict(l.pid) e

@@ -1,4 +1,4 @@
--- For each guarded table the logins that may write to it, and those that may show a token there.
+-- For each guarded table, lists the login roles that may write to it and those that may present a token.
 
 select g.resource, g.name as relation,
   coalesce(json_agg(r.rolname order by r.rolname) filter (

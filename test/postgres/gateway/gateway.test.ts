@@ -115,7 +115,7 @@ beforeEach(async () => {
 
 const post = (replica = 0, headers: Record<string, string> = {}, body = '{"amount":1500}') => {
   const caller = callers[replica];
-  if (caller === undefined) throw new Error("there are two");
+  if (caller === undefined) throw new Error("the replica index must be 0 or 1");
   return caller.ask("POST", charges(), { headers: { "content-type": "application/json", ...headers }, body });
 };
 

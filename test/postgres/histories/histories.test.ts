@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterAll(() => server[Symbol.asyncDispose]());
 
 describe("workers that are killed, paused and partitioned", () => {
-  test(`${batches * perBatch} histories of ${operations} operations and more: no stale effect`, {
+  test(`${batches * perBatch} histories of at least ${operations} operations contain no stale write`, {
     timeout: batches * 240_000,
   }, async () => {
     const total = { operations: 0, grants: 0, stale: 0, unknown: 0 };
@@ -48,6 +48,6 @@ describe("negative control", () => {
     expect(all.flatMap(({ violations }) => violations).join("\n")).toMatch(
       /effects below \d+ after its grant/,
     );
-    expect(all.flatMap(({ violations }) => violations).join("\n")).toMatch(/wrote over what/);
+    expect(all.flatMap(({ violations }) => violations).join("\n")).toMatch(/overwrote data from token/);
   });
 });

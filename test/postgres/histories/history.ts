@@ -67,7 +67,8 @@ class Worker implements AsyncDisposable {
     });
     child.stdin.on("error", () => {});
     child.on("exit", (code, signal) => {
-      if (signal !== "SIGKILL") this.#death.reject(new Error(`a worker ended by itself: ${signal ?? code}`));
+      if (signal !== "SIGKILL")
+        this.#death.reject(new Error(`a worker exited unexpectedly: ${signal ?? code}`));
     });
     createInterface({ input: child.stdout }).on("line", (line) => this.#report(JSON.parse(line) as Report));
     return child;
@@ -277,7 +278,7 @@ const judge = async (db: FencedDatabase, line: Line): Promise<void> => {
   }
   for (const { token, seen } of log)
     if (seen !== null && BigInt(seen) > BigInt(token))
-      line.violations.push(`token ${token} wrote over what ${seen} had written`);
+      line.violations.push(`token ${token} overwrote data from token ${seen}`);
   const stored = new Map<string, number>();
   for (const { op } of log) stored.set(op, (stored.get(op) ?? 0) + 1);
   for (const [op, end] of line.ended) {

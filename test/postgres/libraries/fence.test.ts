@@ -145,7 +145,7 @@ const postgresAt = (port: number) => ({ ...configAt(port), onnotice: () => {} })
 const configAt = (port: number) => ({ host: "127.0.0.1", port, user: "worker", database: db.name });
 
 const libraries: Record<string, (port: number) => Library | Promise<Library>> = {
-  "a Client of pg": async (port) => {
+  "a pg Client": async (port) => {
     const client = new Client(configAt(port));
     await client.connect();
     return library(
@@ -375,7 +375,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   });
 
   // A single Client has no other connection to retry on.
-  if (name !== "a Client of pg") {
+  if (name !== "a pg Client") {
     test("retries without crashing when the session is terminated between statements", async () => {
       let runs = 0;
       await used.fenced(right, async ({ setState, run }) => {
@@ -390,31 +390,28 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
       expect([runs, await states()]).toEqual([2, ["run 2", "0"]]);
     });
 
-    test.for(["cut", "refused at first"] as const)(
-      "retries when the connection is %s",
-      async (fault) => {
-        await using proxy = await startTcpProxy({ target: { host: "127.0.0.1", port: server.port } });
-        const own = await open(proxy.port);
-        let runs = 0;
-        if (fault === "refused at first") proxy.refuse();
-        const written = own.fenced(
-          right,
-          async ({ setState }) => {
-            runs += 1;
-            if (fault === "cut" && runs === 1) proxy.cut();
-            await setState(`run ${runs}`);
-          },
-          { attempts: 9 },
-        );
-        if (fault === "refused at first") {
-          await sleep(100);
-          proxy.heal();
-        }
-        await written;
-        expect([runs, await states()]).toEqual([fault === "cut" ? 2 : 1, [`run ${runs}`, "0"]]);
-        await own.end();
-      },
-    );
+    test.for(["cut", "refused at first"] as const)("retries when the connection is %s", async (fault) => {
+      await using proxy = await startTcpProxy({ target: { host: "127.0.0.1", port: server.port } });
+      const own = await open(proxy.port);
+      let runs = 0;
+      if (fault === "refused at first") proxy.refuse();
+      const written = own.fenced(
+        right,
+        async ({ setState }) => {
+          runs += 1;
+          if (fault === "cut" && runs === 1) proxy.cut();
+          await setState(`run ${runs}`);
+        },
+        { attempts: 9 },
+      );
+      if (fault === "refused at first") {
+        await sleep(100);
+        proxy.heal();
+      }
+      await written;
+      expect([runs, await states()]).toEqual([fault === "cut" ? 2 : 1, [`run ${runs}`, "0"]]);
+      await own.end();
+    });
   }
 
   test("throws CommitUnknown without retrying when the session ends during COMMIT", async () => {

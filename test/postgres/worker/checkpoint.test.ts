@@ -165,7 +165,7 @@ test.for([
   { commit: "arrives late", way: "up", next: "heal", end: "done", kept: 50 },
   { commit: "never arrives", way: "up", next: "cut", end: expect.any(CommitUnknown), kept: undefined },
   {
-    commit: "is applied, and its answer lost",
+    commit: "is applied but loses its response",
     way: "down",
     next: "cut",
     end: expect.any(CommitUnknown),

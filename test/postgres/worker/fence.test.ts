@@ -203,28 +203,36 @@ describe("withFence", () => {
     expect(rows).toEqual([{ n: 1 }]);
   });
 
-  test.for(["042", "-1", "0", "1e3", "", "9223372036854775808"])("rejects the invalid token %j", async (token) => {
-    const work = writing("nothing", "x");
-    const error = await failureOf(withFence(direct, { resource: "shop/orders", token }, work));
-    expect(error).toBeInstanceOf(TypeError);
-    expect(String(error)).toContain("decimal digits");
-    expect(work.runs).toBe(0);
-  });
+  test.for(["042", "-1", "0", "1e3", "", "9223372036854775808"])(
+    "rejects the invalid token %j",
+    async (token) => {
+      const work = writing("nothing", "x");
+      const error = await failureOf(withFence(direct, { resource: "shop/orders", token }, work));
+      expect(error).toBeInstanceOf(TypeError);
+      expect(String(error)).toContain("decimal digits");
+      expect(work.runs).toBe(0);
+    },
+  );
 
-  test.for(["9007199254740993", "9223372036854775807"])("passes the token %s without rounding", async (text) => {
-    const guarded = await db.guarded();
-    await db.advance(guarded.resource, BigInt(text));
-    expect(
-      await withFence(
-        direct,
-        { resource: guarded.resource, token: BigInt(text) },
-        writing(guarded.table, "x"),
-      ),
-    ).toBe(3);
-    expect(await db.mark(guarded.resource)).toMatchObject({ granted: text });
-    const below = { resource: guarded.resource, token: BigInt(text) - 1n };
-    expect(await failureOf(withFence(direct, below, writing(guarded.table, "y")))).toBeInstanceOf(StaleToken);
-  });
+  test.for(["9007199254740993", "9223372036854775807"])(
+    "passes the token %s without rounding",
+    async (text) => {
+      const guarded = await db.guarded();
+      await db.advance(guarded.resource, BigInt(text));
+      expect(
+        await withFence(
+          direct,
+          { resource: guarded.resource, token: BigInt(text) },
+          writing(guarded.table, "x"),
+        ),
+      ).toBe(3);
+      expect(await db.mark(guarded.resource)).toMatchObject({ granted: text });
+      const below = { resource: guarded.resource, token: BigInt(text) - 1n };
+      expect(await failureOf(withFence(direct, below, writing(guarded.table, "y")))).toBeInstanceOf(
+        StaleToken,
+      );
+    },
+  );
 
   test("does not start when the lease is already lost", async () => {
     const guarded = await db.guarded(5);
@@ -477,7 +485,7 @@ describe("transient failures", () => {
 
 describe("COMMIT without a response", () => {
   test.for([
-    { way: "down", stored: "mine", why: "applied, and the answer was lost" },
+    { way: "down", stored: "mine", why: "was applied but the response was lost" },
     { way: "up", stored: null, why: "never arrived" },
   ] as const)("has an unknown outcome when it $why", async ({ way, stored }) => {
     const guarded = await db.guarded(5);

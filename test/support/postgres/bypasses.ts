@@ -46,12 +46,16 @@ const child = ({ table, other }: Names, rule: string) =>
 export const workerBypasses: readonly WorkerBypass[] = [
   { name: "INSERT", write: ({ table }) => `insert into ${table} values (9, 'x')` },
   {
-    name: "INSERT … SELECT of no row",
+    name: "INSERT … SELECT with no rows",
     write: ({ table }) => `insert into ${table} select 9 where false`,
     idle: true,
   },
   { name: "UPDATE", write: ({ table }) => `update ${table} set v = 'x'` },
-  { name: "UPDATE of no row", write: ({ table }) => `update ${table} set v = 'x' where id = 99`, idle: true },
+  {
+    name: "UPDATE with no rows",
+    write: ({ table }) => `update ${table} set v = 'x' where id = 99`,
+    idle: true,
+  },
   { name: "DELETE", write: ({ table }) => `delete from ${table}` },
   {
     name: "INSERT … ON CONFLICT DO UPDATE",
@@ -70,7 +74,7 @@ export const workerBypasses: readonly WorkerBypass[] = [
   },
   { name: "COPY FROM", write: ({ table }) => `copy ${table} (id, v) from stdin`, copy: "9\tx\n" },
   {
-    name: "COPY FROM of no row",
+    name: "COPY FROM with no rows",
     write: ({ table }) => `copy ${table} (id, v) from stdin`,
     copy: "",
     idle: true,
@@ -96,7 +100,7 @@ export const workerBypasses: readonly WorkerBypass[] = [
   },
   { name: "EXPLAIN ANALYZE", write: ({ table }) => `explain analyze update ${table} set v = 'x'` },
   {
-    name: "COPY TO of what an UPDATE returns",
+    name: "COPY TO from UPDATE … RETURNING",
     write: ({ table }) => `copy (update ${table} set v = 'x' returning id) to stdout`,
   },
   {
@@ -105,12 +109,12 @@ export const workerBypasses: readonly WorkerBypass[] = [
       `create temp table taken as with w as (update ${table} set v = 'x' returning id) select id from w`,
   },
   {
-    name: "loop over what an UPDATE returns, left at the first row",
+    name: "loop over UPDATE … RETURNING that exits at the first row",
     write: ({ table }) =>
       `do $$ declare r record; begin for r in update ${table} set v = 'x' returning id loop exit; end loop; end $$`,
   },
   {
-    name: "function that returns rows, of which one is read",
+    name: "set-returning function with LIMIT 1",
     after: ({ table, other }) =>
       `create function ${other}() returns setof int language sql as 'update ${table} set v = ''x'' returning id'`,
     write: ({ other }) => `select ${other}() limit 1`,
@@ -146,14 +150,14 @@ export const workerBypasses: readonly WorkerBypass[] = [
     write: ({ other }) => `update ${other} set n = 1`,
   },
   {
-    name: "rule of another table",
+    name: "rule on another table",
     after: ({ table, other }) =>
       `create table ${other} (v text); grant all on ${other} to worker;
        create rule r as on insert to ${other} do instead update ${table} set v = new.v`,
     write: ({ other }) => `insert into ${other} values ('x')`,
   },
   {
-    name: "trigger of another table",
+    name: "trigger on another table",
     after: ({ table, other }) =>
       `create table ${other} (v text); grant all on ${other} to worker;
        create function ${other}_f() returns trigger language plpgsql security definer as
@@ -225,15 +229,15 @@ export const workerBypasses: readonly WorkerBypass[] = [
     write: ({ table }) => `truncate ${table}_low`,
   },
   {
-    name: "INSERT into a partition that came after the guard",
+    name: "INSERT into a partition created after the guard",
     shape: partitioned,
     after: ({ table }) =>
       `create table ${table}_new partition of ${table} for values from (2000) to (3000); grant all on ${table}_new to worker`,
     write: ({ table }) => `insert into ${table}_new values (2001, 'x')`,
   },
-  { name: "parent of an inheritance", shape: inherited, write: ({ table }) => `update ${table} set v = 'x'` },
+  { name: "inheritance parent", shape: inherited, write: ({ table }) => `update ${table} set v = 'x'` },
   {
-    name: "child of an inheritance, named directly",
+    name: "inheritance child, named directly",
     shape: inherited,
     write: ({ table }) => `insert into ${table}_child values (9, 'x')`,
   },
@@ -243,7 +247,7 @@ export const workerBypasses: readonly WorkerBypass[] = [
       `update ${table} set v = 'x'; prepare transaction '${other}'; commit prepared '${other}'; begin`,
   },
   {
-    name: "foreign table that leads back here",
+    name: "foreign table that points to the guarded table",
     after: ({ table, other }) => {
       const [server, name] = [other.replace("public.", "server_"), table.replace("public.", "")];
       return `create extension if not exists postgres_fdw;
@@ -360,7 +364,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     kept: true,
   },
   {
-    name: "new partition, TRUNCATE of it",
+    name: "TRUNCATE of a new partition",
     who: "owner",
     shape: partitioned,
     open: ({ table }) =>
@@ -368,7 +372,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     doors: ["trigger"],
   },
   {
-    name: "ATTACH PARTITION of a filled table",
+    name: "ATTACH PARTITION of a populated table",
     who: "owner",
     shape: partitioned,
     open: ({ table }) =>
@@ -377,7 +381,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     doors: ["trigger"],
   },
   {
-    name: "ATTACH PARTITION to another table, and a write through that",
+    name: "ATTACH PARTITION to another table, then a write through the new parent",
     who: "owner",
     open: ({ table, other }) =>
       `create table ${other} (like ${table}) partition by range (id);
@@ -386,7 +390,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     kept: true,
   },
   {
-    name: "INHERIT another table, and a write through that",
+    name: "INHERIT another table, then a write through the new parent",
     who: "owner",
     open: ({ table, other }) =>
       `create table ${other} (id int, v text); alter table ${table} inherit ${other}; update ${other} set v = 'x'`,
@@ -394,7 +398,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     kept: true,
   },
   {
-    name: "a child that inherits another table too, and a write through that",
+    name: "a child that inherits another table too, then a write through the new parent",
     who: "owner",
     shape: inherited,
     open: ({ table, other }) =>
@@ -411,7 +415,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     kept: true,
   },
   {
-    name: "new child of an inheritance",
+    name: "new inheritance child",
     who: "owner",
     shape: inherited,
     open: ({ table }) =>
@@ -425,7 +429,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     doors: ["owner"],
   },
   {
-    name: "TRIGGER right for a worker",
+    name: "TRIGGER privilege for a worker",
     who: "owner",
     open: ({ table }) => `grant trigger on ${table} to worker`,
     doors: ["owner"],
@@ -443,7 +447,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     doors: ["role"],
   },
   {
-    name: "a worker that may give itself roles",
+    name: "a worker that can grant itself roles",
     who: "administrator",
     open: () => "alter role worker createrole",
     doors: ["role"],
@@ -467,7 +471,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     doors: ["role"],
   },
   {
-    name: "a worker that may change the marks",
+    name: "a worker that may change high-water marks",
     who: "administrator",
     open: () => "grant update on fenceline.mark to worker",
     doors: ["role"],
@@ -479,13 +483,13 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     doors: ["role"],
   },
   {
-    name: "a worker that may read what claims are made of",
+    name: "a worker that may read the secret used in claims",
     who: "administrator",
     open: () => "grant select on fenceline.mark to worker",
     doors: ["role"],
   },
   {
-    name: "another function in place of the judge",
+    name: "replacing the guard's trigger function",
     who: "administrator",
     open: () =>
       "create or replace function fenceline.judge() returns trigger language plpgsql as 'begin return null; end'",

@@ -111,7 +111,7 @@ export interface Restore {
 /** Every major version is a target more than once. Each method runs on the versions where it is most likely to fail. */
 export const restores: readonly Restore[] = [
   {
-    way: "whole, under another name",
+    way: "full dump, under another name",
     run: plain(),
     from: "guarded by a superuser",
     by: "postgres",
@@ -120,7 +120,7 @@ export const restores: readonly Restore[] = [
     here: true,
   },
   {
-    way: "whole, elsewhere",
+    way: "full dump, on another server",
     run: plain(),
     from: "guarded by a superuser",
     by: "postgres",
@@ -128,7 +128,7 @@ export const restores: readonly Restore[] = [
     needs: "install",
   },
   {
-    way: "whole, beside a guard",
+    way: "full dump, into a guarded database",
     run: plain(),
     from: "guarded by a superuser",
     by: "postgres",
@@ -149,7 +149,7 @@ export const restores: readonly Restore[] = [
     here: true,
   },
   {
-    way: "whole, by an owner",
+    way: "full dump, by an owner",
     run: plain(),
     from: "guarded by a superuser",
     by: "dba",
@@ -157,7 +157,7 @@ export const restores: readonly Restore[] = [
     needs: "install",
   },
   {
-    way: "whole, under another name, by an owner who has no role of the guard",
+    way: "full dump, under another name, by an owner who has no role of the guard",
     run: plain(),
     from: "guarded by a superuser",
     by: "heir",
@@ -200,7 +200,7 @@ export const restores: readonly Restore[] = [
     alone: true,
   },
   {
-    way: "one table, -t, beside a guard",
+    way: "one table, -t, into a guarded database",
     run: plain("-t", "orders"),
     from: "guarded by a superuser",
     by: "postgres",
@@ -242,7 +242,7 @@ export const restores: readonly Restore[] = [
     needs: "install",
   },
   {
-    way: "whole, and from there under another name",
+    way: "full dump, dumped again and restored under another name",
     run: twice,
     from: "guarded by a superuser",
     by: "postgres",
@@ -251,7 +251,7 @@ export const restores: readonly Restore[] = [
     needs: "install",
   },
   {
-    way: "whole, made by version 1",
+    way: "full dump, made by version 1",
     run: plain(),
     from: "guarded by version 1",
     by: "postgres",

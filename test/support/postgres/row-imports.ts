@@ -62,7 +62,7 @@ const applied =
       connection 'host=127.0.0.1 port=${server.port} user=postgres dbname=${source.name}' publication ${name}
       with (create_slot = false, slot_name = '${name}', copy_data = ${copy})`);
     await source.admin.query(statement.replace("$", table));
-    await until("a refusal", 30_000, async () => {
+    await until("a rejection", 30_000, async () => {
       const { rows } = await db.admin.query(
         "select apply_error_count + sync_error_count > 0 as refused from pg_stat_subscription_stats where subname = $1",
         [name],
@@ -77,7 +77,11 @@ const applied =
     const unguard = () => stateOf(db.admin.query("select fenceline.unguard($1)", [table]));
     await until("the guard to be gone", 30_000, async () => (await unguard()) === "00000");
     await db.admin.query("reset lock_timeout");
-    await until("the same without a guard", 30_000, async () => (await rowsOf(db, guarded)) !== before);
+    await until(
+      "the change to apply without the guard",
+      30_000,
+      async () => (await rowsOf(db, guarded)) !== before,
+    );
     await db.admin.query(
       `alter subscription ${name} disable; alter subscription ${name} set (slot_name = none)`,
     );
@@ -140,14 +144,14 @@ export const rowImports: readonly RowImport[] = [
   ...["insert into $ values (9, 'x')", "update $ set v = 'x'", "delete from $", "truncate $"].map(
     (statement): RowImport => ({
       name: `logical replication of ${statement.split(" ")[0]?.toUpperCase()}`,
-      tried: "what is applied, again and again",
+      tried: "replication apply (retried)",
       run: applied(statement),
       expected: refusedApply,
     }),
   ),
   {
     name: "logical replication into a partition",
-    tried: "what is applied, again and again",
+    tried: "replication apply (retried)",
     run: applied(
       "insert into $ values (9, 'x')",
       ({ table }) => `drop table ${table}; create table ${table} ${columns} partition by range (id);
@@ -156,8 +160,8 @@ export const rowImports: readonly RowImport[] = [
     expected: { answers: ["FNC02"], doors: ["subscription"] },
   },
   {
-    name: "first copy of a subscription",
-    tried: "what is applied, again and again",
+    name: "initial sync of a subscription",
+    tried: "replication apply (retried)",
     run: applied("select from $", ({ table }) => `delete from ${table}`, true),
     expected: refusedApply,
   },
@@ -168,19 +172,19 @@ export const rowImports: readonly RowImport[] = [
     expected: { answers: ["25006", "25006"] },
   },
   {
-    name: "standby that is promoted",
+    name: "promoted standby",
     tried: "no token, 42",
     run: copied(true, true),
     expected: { answers: ["FNC02", "FNC07"] },
   },
   {
-    name: "base backup that is started",
+    name: "server started from a base backup",
     tried: "no token, 42",
     run: copied(false, false),
     expected: { answers: ["FNC02", "FNC07"] },
   },
   {
-    name: "whole dump, restored into another database",
+    name: "full dump, restored into another database",
     tried: "no token, 42",
     async run(carriage) {
       const { server } = carriage;
@@ -204,8 +208,8 @@ export const rowImports: readonly RowImport[] = [
     expected: { answers: ["FNC02", "FNC07"] },
   },
   {
-    name: "rows alone, `--data-only`",
-    tried: "the rows",
+    name: "data-only restore, `--data-only`",
+    tried: "restore",
     async run(carriage) {
       const guarded = await carriage.db.guarded(42);
       const before = await rowsOf(carriage.db, guarded);
@@ -219,8 +223,8 @@ export const rowImports: readonly RowImport[] = [
     expected: { answers: ["FNC02"] },
   },
   {
-    name: "rows alone, `--disable-triggers`",
-    tried: "the rows",
+    name: "data-only restore, `--disable-triggers`",
+    tried: "restore",
     async run(carriage) {
       const guarded = await carriage.db.guarded(42);
       const before = await rowsOf(carriage.db, guarded);
@@ -231,8 +235,8 @@ export const rowImports: readonly RowImport[] = [
     expected: { answers: ["42501"] },
   },
   {
-    name: "rows alone, `--disable-triggers`, without the DDL guard",
-    tried: "the rows",
+    name: "data-only restore, `--disable-triggers`, without the DDL guard",
+    tried: "restore",
     async run(carriage) {
       const guarded = await carriage.db.guarded(42);
       const { table, resource } = guarded;
@@ -253,8 +257,8 @@ export const rowImports: readonly RowImport[] = [
     expected: { answers: ["00000"], landed: true, doors: ["trigger"] },
   },
   {
-    name: "one table, `-t`, into a database with the guard but without its mark",
-    tried: "the table, then a write without a token",
+    name: "one table, `-t`, into a database with the guard but no high-water mark",
+    tried: "restore, then a write without a token",
     async run(carriage) {
       const guarded = await carriage.db.guarded(42);
       const file = dump(carriage, carriage.db, "-t", guarded.table);
@@ -267,7 +271,7 @@ export const rowImports: readonly RowImport[] = [
   },
   {
     name: "one table, `-t`, into a database without the guard",
-    tried: "its triggers, then a write without a token",
+    tried: "restore of the triggers, then a write without a token",
     async run(carriage) {
       const { server, db } = carriage;
       const guarded = await db.guarded(42);

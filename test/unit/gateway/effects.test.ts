@@ -95,7 +95,7 @@ describe("a write request", () => {
       const gateway = await start();
       const said = await charge(gateway, { "idempotency-key": key });
       expect(said).toMatchObject({ status: 400, code: "invalid_request" });
-      expect(said.body).toContain("where a value is missing");
+      expect(said.body).toContain("looks like a missing value");
       expect(upstream.arrived).toHaveLength(0);
     },
   );
@@ -311,15 +311,15 @@ describe("upstream responses", () => {
 
   const note = "a,]}\\".repeat(20_000);
   test.each([
-    ["at its beginning", "id", { id: "ch_1", note }, "ch_1"],
+    ["ID in the first field", "id", { id: "ch_1", note }, "ch_1"],
     [
-      "after what is closed, in a list",
+      "ID in an array after nested values",
       "data.1.id",
       { a: [{}, "}"], data: [[1], { id: 7, note }], b: 1 },
       "7",
     ],
-    ["after all that is kept", "id", { note, id: "ch_1" }, undefined],
-    ["in a text that only looks like it", "id", { note: `{"id":"ch_1",${note}` }, undefined],
+    ["ID beyond the buffer", "id", { note, id: "ch_1" }, undefined],
+    ["ID inside a string", "id", { note: `{"id":"ch_1",${note}` }, undefined],
   ])("extracts the ID only from the buffered JSON of a large response: %s", async (_, id, body, found) => {
     const gateway = await start({ spec: { profile: "bank" }, profiles: { bank: { id } } });
     upstream.answer = (_request, response) => response.writeHead(201, json).end(JSON.stringify(body));
@@ -460,7 +460,7 @@ test("reports a reconciled outcome without sending", async () => {
   answering("hang up");
   await charge(gateway);
   const [entry] = await gateway.ledger.list({ open: true });
-  if (entry === undefined) throw new Error("it is unknown");
+  if (entry === undefined) throw new Error("expected an unresolved effect");
   await gateway.ledger.decide(entry, { state: "succeeded", reason: "it is in their books" });
   const done = await charge(gateway);
   expect(done).toMatchObject({ status: 409, code: "effect_expired" });
@@ -469,7 +469,7 @@ test("reports a reconciled outcome without sending", async () => {
   answering("hang up");
   await charge(gateway, other);
   const [second] = await gateway.ledger.list({ open: true });
-  if (second === undefined) throw new Error("it is unknown");
+  if (second === undefined) throw new Error("expected an unresolved effect");
   await gateway.ledger.decide(second, { state: "rejected", reason: "it never arrived" });
   const undone = await charge(gateway, other);
   expect(undone).toMatchObject({ status: 409, code: "effect_expired" });
@@ -563,8 +563,8 @@ describe("the ledger over HTTP", () => {
   });
 
   test.each([
-    ["an effect that is none", "/effects/POST:charges/1", undefined, 404, "unknown_effect"],
-    ["a state that is none", "/effects?state=lost", undefined, 400, "invalid_request"],
+    ["a nonexistent effect", "/effects/POST:charges/1", undefined, 404, "unknown_effect"],
+    ["an invalid state", "/effects?state=lost", undefined, 400, "invalid_request"],
     [
       "a blank reason",
       "/effects/POST:charges/1/reconcile",
@@ -572,9 +572,9 @@ describe("the ledger over HTTP", () => {
       400,
       "invalid_request",
     ],
-    ["no outcome", "/effects/POST:charges/1/reconcile", { reason: "x" }, 400, "invalid_request"],
+    ["a missing outcome", "/effects/POST:charges/1/reconcile", { reason: "x" }, 400, "invalid_request"],
     [
-      "an outcome that is none",
+      "an invalid outcome",
       "/effects/POST:charges/1/reconcile",
       { outcome: "paid", reason: "x" },
       400,

@@ -21,7 +21,7 @@ const bank = {
 describe("readProbe", () => {
   const read = (given: object, status: number, text?: string) => {
     const { probe } = customProfiles.valueType.parse({ probe: { path: "/{key}", ...given } });
-    if (probe === undefined) throw new Error("it was given");
+    if (probe === undefined) throw new Error("expected a probe");
     return readProbe(probe, { status, ...(text !== undefined && { body: { text } }) });
   };
 
@@ -115,7 +115,7 @@ describe("automatic probes with the caller's credentials", () => {
     await expect.poll(() => effectOf(gateway)).toMatchObject({ state: "succeeded" });
     const { sends, decision } = await effectOf(gateway);
     const url = `/payments?request=${sends[0]?.key}`;
-    expect(decision?.reason).toBe(`the gateway asked: GET ${url}: 200, succeeded`);
+    expect(decision?.reason).toBe(`automatic probe: GET ${url}: 200, succeeded`);
     expect(looks()).toMatchObject([{ url: `/api${url}`, headers: { authorization: "Bearer sk_1" } }]);
     expect(looks()[0]?.headers).not.toHaveProperty("content-type");
     expect(looks()[0]?.headers).not.toHaveProperty("if-none-match");

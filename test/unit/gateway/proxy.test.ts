@@ -193,10 +193,13 @@ describe("headers and bodies", () => {
   });
 
   test.each([
-    ["two lengths", "content-length: 1\r\ncontent-length: 2\r\n\r\nab"],
-    ["a length and chunks", "content-length: 3\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n"],
-    ["chunks under another name", "transfer-encoding: xchunked\r\n\r\n0\r\n\r\n"],
-    ["a header twice that must be there once", "idempotency-key: 2\r\ncontent-length: 0\r\n\r\n"],
+    ["two Content-Length headers", "content-length: 1\r\ncontent-length: 2\r\n\r\nab"],
+    [
+      "Content-Length with chunked encoding",
+      "content-length: 3\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
+    ],
+    ["an unknown transfer encoding", "transfer-encoding: xchunked\r\n\r\n0\r\n\r\n"],
+    ["a repeated Idempotency-Key header", "idempotency-key: 2\r\ncontent-length: 0\r\n\r\n"],
   ])("rejects %s", async (_, rest) => {
     const gateway = await start();
     const said = await raw(gateway, `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}${rest}`);
@@ -455,12 +458,8 @@ describe("large, slow, early and truncated responses", () => {
   });
 
   test.each([
-    [
-      "a name that leads nowhere",
-      "http://nowhere.example",
-      async () => Promise.reject(new Error("ENOTFOUND")),
-    ],
-    ["a service that speaks no TLS", undefined, undefined],
+    ["an unresolvable host", "http://nowhere.example", async () => Promise.reject(new Error("ENOTFOUND"))],
+    ["an upstream without TLS", undefined, undefined],
   ])("%s: sends nothing and keeps the key usable", async (_, named, resolve) => {
     const url = named ?? upstream.url.replace("http:", "https:");
     const gateway = await start({ upstream: url, ...(resolve && { resolve }) });

@@ -1,4 +1,4 @@
--- What the issuer does: raise the mark, open it after a restart, look at it, end those who hold it up.
+-- Raises the high-water mark. This is the first of the issuer's functions; see also reopen, mark and evict.
 
 -- Strict: only above the mark, or exactly the attempt that stands there. True where it raised. Never opens, never lowers.
 create function fenceline.advance(resource text, token bigint, attempt text, issuer text) returns boolean

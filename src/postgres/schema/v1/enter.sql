@@ -1,12 +1,13 @@
--- A worker declares its token for this transaction.
+-- A worker presents its token for this transaction.
 --
--- 1. The gate, shared: whoever wants to advance waits in one fair queue and then finds nobody on the row. [R]
--- 2. The row, FOR SHARE: above READ COMMITTED a plain read would still see the mark of an older snapshot. [R]
--- 3. Compare. 4. Leave a claim, which the trigger judges again under the lock.
+-- 1. Take the gate in shared mode. An advance waits in its fair queue and then finds the row unlocked. [R]
+-- 2. Lock the row FOR SHARE. Above READ COMMITTED, a plain read could see an outdated high-water mark. [R]
+-- 3. Compare the token.
+-- 4. Store a claim, which the trigger checks again under the lock.
 --
--- All of it is one statement: each one more, and each expression of PL/pgSQL, is begun anew in every transaction. Nothing
--- is ever upgraded from a shared lock: two sharers would wait for each other. What raises the row updates it first, and
--- shares it where that changed nothing.
+-- This is one statement because PL/pgSQL reinitializes every statement and expression in each transaction. Shared locks
+-- are never upgraded, because two holders would deadlock. Paths that raise the mark update the row first, and take the
+-- shared lock only if the update changed nothing.
 
 create function fenceline.enter(resource text, token bigint) returns boolean
 language plpgsql security definer as $fn$

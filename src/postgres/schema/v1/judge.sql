@@ -1,11 +1,12 @@
--- The trigger is the judge. It takes the row FOR SHARE again and compares again: a worker can save its claim, roll back
--- to a savepoint, which gives the row lock back, wait for the advance and set the claim by hand. [R]
+-- The trigger enforces the guard. It locks the row FOR SHARE and compares again, because a worker could save its claim,
+-- release the row lock by rolling back to a savepoint, wait for an advance, and restore the claim manually. [R]
 --
--- `judge` runs once, AFTER the STATEMENT, so that `UPDATE … WHERE … AND (SELECT fenceline.enter(…))` passes. `judge_row`
--- runs BEFORE each ROW where no statement trigger fires: in logical apply, and in partitions written directly.
+-- `judge` runs once, AFTER the STATEMENT, so that `UPDATE … WHERE … AND (SELECT fenceline.enter(…))` passes.
+-- `judge_row` runs BEFORE each ROW where no statement trigger fires: in logical replication and in direct writes to
+-- partitions.
 --
--- One statement, for the reason that `enter` is one, and all that `enter` asks: a claim is worth no more than it. What is
--- not found so is judged slowly: every refusal, mode Once, and the first write of a session under a token, which is noted.
+-- Like `enter`, it is one statement for speed. It repeats every check of `enter`, so a claim permits nothing more.
+-- `judge_slowly` handles the rest: rejections, Once mode, and recording a session's first write under a token.
 
 create function fenceline.judge() returns trigger
 language plpgsql security definer as $fn$

@@ -1,5 +1,5 @@
--- `guard` runs with the rights of its caller, who must own the table; what it registers goes through functions of the
--- owner of the schema, which check the same.
+-- `guard` runs with the privileges of its caller, who must own the table. It updates the registry through SECURITY
+-- DEFINER functions, which check ownership again.
 
 -- What is part of a table: its partitions or inheritance children, itself first.
 create function fenceline.members(relation oid, out relid oid, out kind "char", out root boolean) returns setof record

@@ -1,5 +1,5 @@
--- Which database this is, and since when it runs. Two answers are equal only where nothing can have been forgotten: the
--- timeline tells a promotion, the number of the database a TEMPLATE copy and a rename, the start a copy of the files.
+-- Identifies this database and its server start. Two results are equal only if no data can have been lost between them:
+-- the timeline detects a promotion, the database OID a TEMPLATE copy or rename, and the start time a file-level copy.
 
 create function fenceline.place() returns text
 language sql volatile set search_path = pg_catalog, pg_temp as $fn$

@@ -1,6 +1,5 @@
--- Every refusal has one form: MESSAGE is the code, DETAIL one JSON object, HINT what to do. It is counted by a sequence,
--- because that survives the abort: all of them, and those of stale and of missing tokens apart. The issuer's own probe is
--- not counted.
+-- Every rejection has the same format: MESSAGE is the code, DETAIL a JSON object and HINT the fix. Sequences, which
+-- survive the rollback, count total, stale-token and missing-token rejections. The issuer's probe is not counted.
 
 create function fenceline.raise(code text, message text, detail json, hint text) returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$

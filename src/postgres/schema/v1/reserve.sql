@@ -1,4 +1,5 @@
--- Store PostgreSQL. Not a sequence of SQL: a value of `nextval` can come back after a crash before commit.
+-- The PostgreSQL token store. It avoids SQL sequences, because `nextval` can repeat a value after a crash before
+-- commit.
 
 -- The block (base, ceiling]: fewer than count at the end of the range. No row: none; sequence_state says why.
 create function fenceline.reserve(resource text, count bigint, at_least bigint, issuer text)

@@ -1,4 +1,4 @@
--- Who may call what. Trigger functions need no right of the writer.
+-- Privileges by role. A writer needs no EXECUTE privilege on trigger functions.
 
 do $do$
 declare routine regprocedure;

@@ -1,5 +1,5 @@
--- A dump names a table, not its number, which another table may have where it is restored. So the registry keeps a
--- `regclass`, and makes the number of it. What version 1 noted elsewhere is found by its name.
+-- A dump preserves table names but not OIDs, which other tables may have after a restore. The registry therefore stores
+-- a `regclass` and derives the OID. Entries that version 1 wrote in another database are matched by name.
 
 alter table fenceline.guarded add column relation regclass;
 update fenceline.guarded g set relation = coalesce(

@@ -1,5 +1,6 @@
--- Hosted servers answer some of these not at all, or not as they are set now: a dash stands for it then, and what is left
--- tells copies and restarts apart. A server that answers anew is another one: closed until the controller opens it.
+-- Managed servers may restrict some of these functions, or their current settings may make them unavailable. A dash
+-- replaces each missing value, and the rest still detects copies and restarts. If a value becomes available later, the
+-- identity changes and the boundary closes until the controller reopens it.
 
 create or replace function fenceline.place() returns text
 language plpgsql volatile set search_path = pg_catalog, pg_temp as $fn$

@@ -1,4 +1,4 @@
--- What version 1 says; and the probe of an admin is not counted either.
+-- As in version 1, except that an admin's probe is not counted either.
 
 create or replace function fenceline.refuse(code text, m fenceline.mark, offered text) returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$

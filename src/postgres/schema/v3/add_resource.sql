@@ -1,4 +1,4 @@
--- Effects outside need a mark, and no table.
+-- External side effects need a high-water mark but no guarded table.
 
 create function fenceline.add_resource(resource text, advance text) returns void
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$

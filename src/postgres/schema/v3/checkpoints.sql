@@ -1,4 +1,4 @@
--- For people: of one resource, or of all.
+-- Lists the checkpoints of one resource or of all resources.
 
 create function fenceline.checkpoints(of_resource text default null)
 returns table (resource text, name text, value jsonb, token bigint, saved timestamptz)

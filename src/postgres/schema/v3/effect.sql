@@ -1,4 +1,4 @@
--- In PL/pgSQL, which plans it once for each session.
+-- Written in PL/pgSQL so that the plan is cached per session.
 
 create function fenceline.effect(of_resource text, of_name text, of_id text) returns table (resource text, name text, id text, version bigint, state text, record jsonb, answer jsonb,
   answer_gone boolean, lease_ms integer, created timestamptz, changed timestamptz, first_sent_ms bigint, changed_ms bigint)

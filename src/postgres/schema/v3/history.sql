@@ -1,4 +1,4 @@
--- For people: who held a resource, oldest first.
+-- Lists the holders of a resource, oldest first.
 
 create function fenceline.history(resource text) returns setof jsonb
 language sql stable security definer set search_path = pg_catalog, pg_temp as $fn$

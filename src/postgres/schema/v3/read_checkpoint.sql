@@ -1,12 +1,12 @@
--- The last checkpoint, for whoever goes on from there. After the answer nothing that belongs to it can be committed any
--- more: not under an older token, and not by a COMMIT under this one whose answer was lost.
+-- Returns the last checkpoint to a resuming holder. After it returns, no earlier work can still commit: neither under
+-- an older token nor through a COMMIT under this token whose response was lost.
 --
--- 1. Gate and row, as `enter` takes them, which raises the mark where nobody else did. Not by `enter`: reading is no
---    effect, and mode Once has only one.
--- 2. The lock of who has saved one and not ended.
--- 3. Read. Above READ COMMITTED that would be as old as the first statement, so it is refused there.
+-- 1. Lock the gate and row as `enter` does, raising the high-water mark if needed. Calling `enter` would consume the
+--    token in Once mode.
+-- 2. Wait for any open transaction that has saved a checkpoint.
+-- 3. Read. Isolation levels above READ COMMITTED are rejected, because their snapshot could be outdated.
 --
--- The commit of the reader brings all of that to disk, also where sessions write without waiting for it.
+-- The reader's commit flushes all of this to disk, even if the writers used asynchronous commit.
 
 create function fenceline.read_checkpoint(resource text, token bigint, name text default 'main') returns jsonb
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$

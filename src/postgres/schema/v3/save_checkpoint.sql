@@ -1,5 +1,5 @@
--- How far this transaction brings the work: committed with its rows, or not at all. It is judged as a write to a guarded
--- table is, so `enter` comes first. The lock is for `read_checkpoint`, which waits for it.
+-- Saves progress atomically with the transaction's rows. It is checked like a write to a guarded table, so `enter` must
+-- be called first. `read_checkpoint` waits for the lock taken here.
 
 create function fenceline.save_checkpoint(resource text, value jsonb, name text default 'main') returns boolean
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$

@@ -1,5 +1,5 @@
--- The last holders of a resource, as its controller saw them. It sends those that it sent before too, so that nothing is
--- missing after an outage; nobody who has ended holds again, in whatever order the calls arrive.
+-- Stores the recent holders that the controller observed. The controller resends earlier entries to fill gaps after an
+-- outage. An ended entry stays ended even if calls arrive out of order.
 
 create function fenceline.save_history(resource text, entries jsonb) returns void
 language sql security definer set search_path = pg_catalog, pg_temp as $fn$

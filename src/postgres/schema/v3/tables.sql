@@ -1,6 +1,6 @@
--- The ledger of effects outside the database. The states of an effect are decided by the program (`src/core/effect.ts`);
--- the database keeps three rules, whoever calls: a version is replaced once, nothing new is intended or sent without the
--- current token, and a decision about what is unknown is an administrator's.
+-- The ledger of external side effects. `src/core/effect.ts` defines the state transitions. The database enforces three
+-- rules for every caller: a version is replaced at most once, a new intent or send requires the current token, and only
+-- an administrator can reconcile an unknown outcome.
 
 create table fenceline.effect (
   resource text collate "C" not null,
