@@ -12,7 +12,13 @@ import type { Client, Pool, PoolClient } from "pg";
 import { FencelineError } from "../core/error.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
-import { type TransactionLibrary, libraryOf, literal, type TransactionOf } from "./libraries.ts";
+import {
+  type TransactionLibrary,
+  libraryOf,
+  literal,
+  type TransactionOf,
+  unsupportedLibrary,
+} from "./libraries.ts";
 import { fenceRefusal, FenceRefusal } from "./refusal.ts";
 import { fieldOf, innermost, olderSchema, sqlstateOf } from "./sql-errors.ts";
 import { isInTransaction } from "./transaction.ts";
@@ -201,10 +207,8 @@ export const withFence: WithFence = async <Result>(
     checkpoint === undefined ? undefined : () => saveCheckpointSql(entries, checkpoint, checkpointName);
   const library = libraryOf(database);
   if (library === undefined && typeof Reflect.get(database, "connect") !== "function")
-    throw new TypeError(
-      "withFence does not support this library: run the statement of enter() first in a transaction of your own",
-    );
-  if (library === undefined && (await isInTransaction(database as Client)))
+    throw unsupportedLibrary();
+  if (library === undefined && (await isInTransaction(database)))
     throw new TypeError(
       "withFence begins a transaction of its own: pass a pool or an idle client; inside your own transaction, run the statement of enter() first",
     );

@@ -45,6 +45,12 @@ const aborted = (signal: AbortSignal): Promise<unknown> =>
   new Promise((resolve) => signal.addEventListener("abort", () => resolve(signal.reason), { once: true }));
 
 describe("acquire", () => {
+  it.each(["waitMs", "contactMs"])("rejects NaN as %s without sending a request", async (name) => {
+    const { coordinator, client } = bench();
+    await expect(acquire(client, "shop/orders", { [name]: NaN })).rejects.toThrow(`${name} is NaN`);
+    expect(coordinator.count("acquire")).toBe(0);
+  });
+
   it("releases the lease when an `await using` block throws", async () => {
     const { clock, coordinator, client } = bench();
     const work = async () => {

@@ -137,7 +137,7 @@ const warn = (resource: string) => (why: string) =>
  * @throws {@link HoldLost} if the lease was lost before the grant arrived.
  * @throws {@link HoldRefused} if the resource does not exist or access is denied.
  * @throws {@link HoldUnreachable} if the coordinator is unavailable.
- * @throws TypeError if `resource` is not `namespace/name`.
+ * @throws TypeError if `resource` is not `namespace/name`, or a timeout is not a number.
  * @throws The reason of `signal` if it is aborted.
  * @example
  * ```ts
@@ -154,6 +154,9 @@ export const acquire = async (
     throw new TypeError(
       `${JSON.stringify(resource)} is not a valid resource name: write namespace/name, in lower case`,
     );
+  for (const [name, value] of Object.entries({ waitMs, contactMs }))
+    if (value !== undefined && isNaN(value))
+      throw new TypeError(`cannot acquire ${resource}: ${name} is ${value}: pass a number of milliseconds`);
   signal?.throwIfAborted();
   const hold = client.hold({ resource, waitMs, contactMs, label }, signal);
   let reported: string | undefined;

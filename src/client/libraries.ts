@@ -63,7 +63,30 @@ export const executorOf = (database: object): TransactionLibrary["execute"] | un
     });
 };
 
+/** Libraries whose `query` and `transaction` only resemble the supported ones, each with a method that identifies it. */
+const lookalikes = { Sequelize: "getQueryInterface", TypeORM: "createQueryBuilder" };
+
+/** @throws TypeError if `database` would be mistaken for a supported library. */
+export const rejectLookalike = (database: object): void => {
+  for (const [name, method] of Object.entries(lookalikes))
+    if (can(database, method))
+      throw new TypeError(
+        `${name} is not supported: pass a pg Pool; to fence a ${name} transaction, run the statement of enter() first in it`,
+      );
+};
+
+export const unsupportedLibrary = (): TypeError =>
+  new TypeError(
+    "withFence does not support this library: run the statement of enter() first in a transaction of your own",
+  );
+
+const executeOnTransaction: TransactionLibrary["execute"] = async (transaction, text) => {
+  if (!can(transaction, "execute")) throw unsupportedLibrary();
+  return call(transaction, "execute", text);
+};
+
 export const libraryOf = (database: object): TransactionLibrary | undefined => {
+  rejectLookalike(database);
   const method = ["$transaction", "begin", "transaction"].find((name) => can(database, name));
   if (method === undefined) return undefined;
   return {
@@ -71,6 +94,6 @@ export const libraryOf = (database: object): TransactionLibrary | undefined => {
       can(database, "executeQuery")
         ? call(Object(call(database, method)), "execute", work)
         : call(database, method, work),
-    execute: executorOf(database) ?? (async (transaction, text) => call(transaction, "execute", text)),
+    execute: executorOf(database) ?? executeOnTransaction,
   };
 };

@@ -1,6 +1,6 @@
 /** Adapts each supported database library to the `pg` interface that the ledger uses. */
 import type { Queryable } from "../ledger/postgres.ts";
-import { executorOf, literal } from "./libraries.ts";
+import { executorOf, literal, rejectLookalike } from "./libraries.ts";
 import { fieldOf, innermost, sqlstateOf } from "./sql-errors.ts";
 
 /** Whether `database` is a Pool or Client of `pg`, or has the same interface. */
@@ -30,6 +30,7 @@ const asDriverError = (thrown: unknown): unknown => {
  * @throws TypeError if the library is not supported.
  */
 export const queryableOf = (database: object): Queryable => {
+  rejectLookalike(database);
   if (isQueryable(database)) return database;
   const execute = executorOf(database);
   if (execute === undefined)

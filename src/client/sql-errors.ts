@@ -9,13 +9,13 @@ export const fieldOf = (thrown: unknown, name: string): string | undefined => {
 };
 
 /**
- * Unwraps `cause` (Drizzle) and `meta.driverAdapterError` (Prisma). Returns the first error that has a SQLSTATE, or
- * the last one in the chain.
+ * Unwraps `cause` (Drizzle), `original` (Sequelize) and `meta.driverAdapterError` (Prisma). Returns the first error
+ * that has a SQLSTATE, or the last one in the chain.
  */
 export const innermost = (thrown: unknown): unknown => {
   if (ownSqlstate(thrown) !== undefined || typeof thrown !== "object" || thrown === null) return thrown;
   const adapter: unknown = Reflect.get(Object(Reflect.get(thrown, "meta")), "driverAdapterError");
-  const inner: unknown = adapter ?? Reflect.get(thrown, "cause");
+  const inner: unknown = adapter ?? Reflect.get(thrown, "cause") ?? Reflect.get(thrown, "original");
   return inner === undefined ? thrown : innermost(inner);
 };
 
