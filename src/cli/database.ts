@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { type Database, openFirst } from "../postgres/database.ts";
 import { type DatabaseAddress, parseDatabaseUrl } from "../postgres/url.ts";
+import { decodeText } from "../runtime/decode-text.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
 import { printable } from "./output/text.ts";
@@ -23,13 +24,10 @@ export const namedDatabases = ({ databaseUrlFile }: DatabaseFlags, env: CliDeps[
   ...[urlVariable, ...psqlVariables].map((name) => env[name]),
 ];
 
-const byteOrderMarks: Record<string, string> = { fffe: "utf-16le", feff: "utf-16be" };
-
 /** Reads UTF-8, or UTF-16 as Windows saves it. The path `-` is standard input. */
 export const fileText = (flag: string, path: string): string => {
   try {
-    const bytes = readFileSync(path === "-" ? 0 : path);
-    return new TextDecoder(byteOrderMarks[bytes.toString("hex", 0, 2)] ?? "utf-8").decode(bytes);
+    return decodeText(readFileSync(path === "-" ? 0 : path));
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
     throw new CliError("usage", `cannot read ${flag} ${path}: ${code}: check the path and its permissions`);

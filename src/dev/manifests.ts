@@ -88,6 +88,9 @@ const parseDocuments = (text: string): unknown[] => {
   }
 };
 
+/** Emacs lock files (`.#`) and macOS metadata files (`._`) have the extension of the file that they accompany. */
+const isManifestName = (name: string): boolean => /\.(json|ya?ml)$/.test(name) && !/^\.[#_]/.test(name);
+
 const listFiles = (source: string, recursive: boolean): string[] => {
   if (/^https?:\/\//.test(source))
     throw new CliError(
@@ -96,7 +99,7 @@ const listFiles = (source: string, recursive: boolean): string[] => {
     );
   if (statSync(source, { throwIfNoEntry: false })?.isDirectory() !== true) return [source];
   return readdirSync(source, { recursive, withFileTypes: true })
-    .filter((entry) => !entry.isDirectory() && /\.(json|ya?ml)$/.test(entry.name))
+    .filter((entry) => !entry.isDirectory() && isManifestName(entry.name))
     .map(({ parentPath, name }) => path.join(parentPath, name))
     .toSorted();
 };

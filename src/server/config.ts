@@ -6,12 +6,13 @@ import { gatewayConfig } from "../api/gateway-config.ts";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { parse } from "../api/text.ts";
 import { messageOf } from "../core/message.ts";
+import { decodeText } from "../runtime/decode-text.ts";
 
 /** Reads a configuration file. Throws a one-line error with the file and field. */
 const readConfig = async <T>(path: string, schema: z.ZodType<T>): Promise<T> => {
   let value: unknown;
   try {
-    value = parseYaml(await readFile(path, "utf8")) ?? {};
+    value = parseYaml(decodeText(await readFile(path))) ?? {};
   } catch (error) {
     throw new Error(`cannot read the configuration ${path}: ${messageOf(error).split("\n")[0]}`, {
       cause: error,

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, expect, test } from "vitest";
@@ -6,6 +6,7 @@ import { parse, stringify } from "yaml";
 import { acquire } from "../../../src/client/holding.ts";
 import { readManifests } from "../../../src/dev/manifests.ts";
 import { startDev } from "../../../src/dev/testing.ts";
+import { readProfiles } from "../../../src/server/config.ts";
 
 const root = mkdtempSync(path.join(tmpdir(), "fenceline-manifests-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -56,6 +57,18 @@ test("keeps dates and times as strings, and applies the default namespace", () =
   expect(
     readManifests(save(`${secret}stringData: {day: 2026-01-02, time: 12:30}`), { namespace: "shop" }).taken,
   ).toMatchObject([{ metadata: { namespace: "shop" }, stringData: { day: "2026-01-02", time: "12:30" } }]);
+});
+
+test("skips editor lock files and macOS metadata in a directory", () => {
+  const directory = path.dirname(save(plain, "edited/a.yaml"));
+  save(Buffer.from([0, 5, 22, 7]), "edited/._a.yaml");
+  symlinkSync("user@host.123", path.join(directory, ".#a.yaml"));
+  expect(readManifests(directory).taken).toEqual([expected]);
+});
+
+test("reads a profiles file saved as UTF-16", async () => {
+  const file = save(Buffer.from("\uFEFFprofiles:\r\n  bank: {honouredSeconds: 60}\r\n", "utf16le"));
+  expect(await readProfiles(file)).toMatchObject({ bank: { honouredSeconds: 60 } });
 });
 
 test("reads a directory, and its subdirectories only on request", () => {
