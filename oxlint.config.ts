@@ -57,10 +57,10 @@ export const allowedImports: Record<string, readonly string[]> = {
   ],
 };
 
-const folders = Object.keys(allowedImports);
+const directories = Object.keys(allowedImports);
 
 /** Packages that only one directory may import. */
-const owned: Record<string, string> = { "@kubernetes/client-node": "kube", pg: "postgres" };
+const packageOwners: Record<string, string> = { "@kubernetes/client-node": "kube", pg: "postgres" };
 
 const clockMessage = "Time and randomness come from src/runtime, passed in as arguments.";
 
@@ -77,13 +77,15 @@ const hiddenClocks = [
 ];
 
 const importRules = (folder: string): OxlintOverride => {
-  const forbidden = folders.filter((other) => other !== folder && !allowedImports[folder]?.includes(other));
+  const forbidden = directories.filter(
+    (other) => other !== folder && !allowedImports[folder]?.includes(other),
+  );
   const patterns = [
     {
       regex: `^(\\.\\./)+(src/)?(${forbidden.join("|")})/|/main\\.ts$`,
       message: `src/${folder} may not import this directory: see docs/development/architecture.md.`,
     },
-    ...Object.entries(owned)
+    ...Object.entries(packageOwners)
       .filter(([, owner]) => owner !== folder)
       .map(([name, owner]) => ({
         group: [name, `${name}/**`],
@@ -152,7 +154,7 @@ export default defineConfig({
         ],
       },
     },
-    ...folders.map(importRules),
+    ...directories.map(importRules),
     { files: ["*.config.ts"], rules: { "import/no-default-export": "off" } },
     // Allow helpers inside the describe block that uses them.
     { files: ["**/*.test.ts"], rules: { "unicorn/consistent-function-scoping": "off" } },

@@ -22,23 +22,23 @@ const library = Object.values(exports).flatMap((target) =>
 );
 
 /** The package that a module belongs to. */
-const packageFolder = (module: string): string | undefined =>
+const packageDirectory = (module: string): string | undefined =>
   /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(module)?.[0];
 
 /** A package's license and notice files or, if it has none, the license section of its README. */
-const readLicenseText = (folder: string): string | undefined => {
+const readLicenseText = (directory: string): string | undefined => {
   const readAll = (pattern: RegExp) =>
-    readdirSync(folder)
+    readdirSync(directory)
       .filter((file) => pattern.test(file))
-      .map((file) => readFileSync(path.join(folder, file), "utf8"))
+      .map((file) => readFileSync(path.join(directory, file), "utf8"))
       .join("\n");
   return readAll(/^(licen[cs]e|copying|notice)/i) || readAll(/^readme/i).split(/^#+ licen[cs]e\b.*/im)[1];
 };
 
-const describePackage = (folder: string) => {
-  const { name, version, license, author } = read(path.join(folder, "package.json")) as Manifest;
-  const text = readLicenseText(folder)?.trim();
-  if (!license || !text) throw new Error(`cannot bundle ${name}: no license or license text in ${folder}`);
+const describePackage = (directory: string) => {
+  const { name, version, license, author } = read(path.join(directory, "package.json")) as Manifest;
+  const text = readLicenseText(directory)?.trim();
+  if (!license || !text) throw new Error(`cannot bundle ${name}: no license or license text in ${directory}`);
   return { name, version, license, text, author: typeof author === "object" ? author.name : author };
 };
 
@@ -47,8 +47,8 @@ const billOfMaterials: Plugin = {
   name: "bill-of-materials",
   generateBundle(_options, bundle) {
     const modules = Object.values(bundle).flatMap((chunk) => (chunk.type === "chunk" ? chunk.moduleIds : []));
-    const folders = new Set(modules.flatMap((module) => packageFolder(module) ?? []));
-    const packages = [...folders].toSorted().map(describePackage);
+    const directories = new Set(modules.flatMap((module) => packageDirectory(module) ?? []));
+    const packages = [...directories].toSorted().map(describePackage);
     const components = packages.map(({ name, version, license, text }) => {
       const purl = `pkg:npm/${name.replace("@", "%40")}@${version}`;
       const licenses = [{ license: { name: license, text: { content: text } } }];
@@ -74,17 +74,17 @@ const commonJsScope: Plugin = {
 };
 
 /** Embeds the files under `folder`, replacing the expression with which `module` reads them in a checkout. */
-const embedFiles = (module: string, folder: string, extension: string): Plugin => ({
-  name: `texts-of-${folder}`,
+const embedFiles = (module: string, directory: string, extension: string): Plugin => ({
+  name: `texts-of-${directory}`,
   transform(code, id) {
     if (id !== path.resolve(module)) return undefined;
-    const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((file) =>
+    const files = readdirSync(directory, { recursive: true, encoding: "utf8" }).filter((file) =>
       file.endsWith(extension),
     );
     const found = Object.fromEntries(
       files.map((file) => [
         file.replaceAll(path.sep, "/").slice(0, -extension.length),
-        readFileSync(path.join(folder, file), "utf8"),
+        readFileSync(path.join(directory, file), "utf8"),
       ]),
     );
     const reading = /readFileSync\(new URL\(`.*\$\{name\}\.\w+`, import\.meta\.url\), "utf8"\)/;

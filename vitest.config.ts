@@ -2,7 +2,7 @@ import { defineConfig } from "vitest/config";
 
 /** Slow tests of behavior that rarely changes are included only in the long run. */
 const long = process.env["FENCELINE_LONG"] === "1";
-const leftOut = (...files: string[]) => ({ exclude: long ? [] : files });
+const longRunOnly = (...files: string[]) => ({ exclude: long ? [] : files });
 
 /** One project per level; test/run.ts decides which levels this machine can run. */
 const level = (name: string, include: string[], more: object = {}) => ({
@@ -34,7 +34,7 @@ export default defineConfig({
         globalSetup: ["test/harness/local-cluster/global-setup.ts"],
         // Long run only: harness and benchmark self-tests, the full alert suite (every run tests one alert), policies
         // that rarely change, and faults and request counts that simulation and unit tests also cover.
-        ...leftOut(
+        ...longRunOnly(
           "test/cluster/alerts.test.ts",
           "test/cluster/bench/clientgo.test.ts",
           "test/cluster/coordinator/counts.test.ts",
@@ -67,7 +67,7 @@ export default defineConfig({
         maxConcurrency: 6,
         // Long run only: installation lifecycles and node loss take minutes, and the holder tests already exercise the
         // sandbox's fault injection.
-        ...leftOut(
+        ...longRunOnly(
           "test/e2e/box/faults.test.ts",
           "test/e2e/fenceline/chart-platforms.test.ts",
           "test/e2e/fenceline/installation.test.ts",

@@ -6,7 +6,7 @@ import type { KubeSource } from "./kube/config.ts";
 import { fs } from "./runtime/builtin.ts";
 import { systemClock, systemRandom } from "./runtime/clock.ts";
 
-const versionOf = (): string => {
+const readVersion = (): string => {
   const text = fs.readFileSync(new URL("../package.json", import.meta.url), "utf8");
   return (JSON.parse(text) as { version: string }).version;
 };
@@ -36,7 +36,7 @@ const agent = async (words: readonly string[]): Promise<void> => {
 };
 
 /** Uses the configured kubeconfig, or else the in-cluster configuration. */
-const apiServerOf = (
+const resolveApiServer = (
   { kubeconfig }: Pick<ControllerConfig, "kubeconfig">,
   env: NodeJS.ProcessEnv,
 ): KubeSource => {
@@ -48,9 +48,9 @@ const apiServerOf = (
 };
 
 const processMetrics = async () =>
-  (await import("./runtime/process-metrics.ts")).makeProcessMetrics(versionOf());
+  (await import("./runtime/process-metrics.ts")).makeProcessMetrics(readVersion());
 
-const endInOrder = () => process.kill(process.pid, "SIGTERM");
+const requestShutdown = () => process.kill(process.pid, "SIGTERM");
 
 /** Runs the requested command and sets the exit code. */
 export const main = async (): Promise<void> => {
@@ -63,7 +63,7 @@ export const main = async (): Promise<void> => {
   // EPIPE means that the reader, such as `head`, closed the pipe.
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
     if (error.code !== "EPIPE") throw error;
-    if (serves) endInOrder();
+    if (serves) requestShutdown();
     else process.exit(0);
   });
   // A closed terminal or pipe must not end `exec` before it has stopped its command.
@@ -78,7 +78,7 @@ export const main = async (): Promise<void> => {
     clock: systemClock,
     random: systemRandom,
     process,
-    version: versionOf(),
+    version: readVersion(),
     async controller({ config: file }) {
       serves = true;
       // Imported lazily because only the controller needs these modules.
@@ -89,7 +89,7 @@ export const main = async (): Promise<void> => {
         import("./kube/transport.ts"),
       ]);
       const config = await readControllerConfig(file);
-      const access = loadKubeConfig(apiServerOf(config, env), systemClock);
+      const access = loadKubeConfig(resolveApiServer(config, env), systemClock);
       await serve(config, {
         clock: systemClock,
         random: systemRandom,
@@ -110,7 +110,7 @@ export const main = async (): Promise<void> => {
           import("./kube/transport.ts"),
         ]);
       const config = await readGatewayConfig(file);
-      const access = loadKubeConfig(apiServerOf(config, env), systemClock);
+      const access = loadKubeConfig(resolveApiServer(config, env), systemClock);
       const transport = makeTransport({ access, clock: systemClock, userAgent: "fenceline-gateway" });
       await serveGateway(config, {
         clock: systemClock,
@@ -123,7 +123,7 @@ export const main = async (): Promise<void> => {
     async dev(flags) {
       serves = true;
       // The terminal was closed.
-      process.on("SIGHUP", endInOrder);
+      process.on("SIGHUP", requestShutdown);
       const { runDev } = await import("./dev/command.ts");
       await runDev(flags, {
         stdout: process.stdout,

@@ -11,7 +11,7 @@ import { constants, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
 import { ClusterError, childEnvironment } from "./harness/local-cluster/config.ts";
-import { isStrict, lacks, type Machine, thisMachine } from "./harness/runner/machine.ts";
+import { isStrict, checkPrerequisites, type Machine, thisMachine } from "./harness/runner/machine.ts";
 import {
   closingLine,
   countsOf,
@@ -55,7 +55,7 @@ const help = `npm test -- [--level NAME]… [--filter TEXT] [--long] [--setup]
   --long         the long run: more seeds, races and time (FENCELINE_LONG=1)
   --setup        install the Debian packages that are missing`;
 
-const say = (line: string) => console.log(line);
+const print = (line: string) => console.log(line);
 const seconds = (start: number) => (performance.now() - start) / 1000;
 
 /** Forwards a signal to the running command, so that it exits before this process. */
@@ -118,7 +118,7 @@ const runCheck = async (
 ): Promise<Result> => {
   const start = performance.now();
   const { code, text } = await run(command, "returned", env);
-  if (code !== 0) say(text.trimEnd());
+  if (code !== 0) print(text.trimEnd());
   return {
     name,
     seconds: seconds(start),
@@ -140,7 +140,7 @@ const install = async (directory: string, env: NodeJS.ProcessEnv): Promise<boole
   const requirements = inside("requirements.txt");
   if (modifiedMs(stamp) >= Math.max(modifiedMs(inside("package-lock.json")), modifiedMs(requirements)))
     return true;
-  say(`installing ${directory}`);
+  print(`installing ${directory}`);
   const npm = ["npm", "ci", "--prefix", inside(".")];
   const pip = ["/usr/bin/pip3", "install", "--no-deps", "--no-compile", "--only-binary=:all:"];
   // Below node_modules, every tool ignores the packages and `npm ci` removes old versions.
@@ -148,7 +148,7 @@ const install = async (directory: string, env: NodeJS.ProcessEnv): Promise<boole
   for (const command of existsSync(requirements) ? [npm, pip] : [npm]) {
     const { code, text } = await run(command, "returned", env);
     if (code === 0) continue;
-    say(text.trimEnd());
+    print(text.trimEnd());
     return false;
   }
   await writeFile(stamp, "");
@@ -169,22 +169,22 @@ const runLevel = async (
   machine: Machine,
   env: NodeJS.ProcessEnv,
 ): Promise<Result> => {
-  const nothing = { name: level.name, seconds: 0, passed: 0, failed: 0, skipped: 0 };
+  const emptyResult = { name: level.name, seconds: 0, passed: 0, failed: 0, skipped: 0 };
   const files = globSync(level.files, { cwd: root, exclude: ["**/node_modules"] }).filter((file) =>
     filters.some((text) => file.includes(text)),
   );
-  if (files.length === 0) return { ...nothing, note: "no test files" };
+  if (files.length === 0) return { ...emptyResult, note: "no test files" };
   try {
-    const reason = "needs" in level ? await lacks(level.needs, machine, say) : undefined;
-    if (reason !== undefined) return { ...nothing, notRun: reason };
+    const reason = "needs" in level ? await checkPrerequisites(level.needs, machine, print) : undefined;
+    if (reason !== undefined) return { ...emptyResult, notRun: reason };
   } catch (error) {
     // An external test cluster is configured incorrectly.
-    if (error instanceof ClusterError) return { ...nothing, failed: 1, note: error.message };
+    if (error instanceof ClusterError) return { ...emptyResult, failed: 1, note: error.message };
     throw error;
   }
   const start = performance.now();
   if ("packages" in level && !(await install(level.packages, env)))
-    return { ...nothing, failed: 1, note: `cannot install the packages of ${level.packages}` };
+    return { ...emptyResult, failed: 1, note: `cannot install the packages of ${level.packages}` };
   const folder = await mkdtemp(join(tmpdir(), "fenceline-test-"));
   try {
     const report = join(folder, "report.json");
@@ -200,7 +200,7 @@ const runLevel = async (
       "--reporter=json",
     ];
     const { code } = await run([...vitest, `--outputFile.json=${report}`, ...files], "shown", env);
-    return { ...nothing, seconds: seconds(start), ...countsOf(await readReport(report), code) };
+    return { ...emptyResult, seconds: seconds(start), ...countsOf(await readReport(report), code) };
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
@@ -217,9 +217,9 @@ const parse = () => {
     },
   });
   const known = ["checks", ...levelNames];
-  const strange = values.level?.find((name) => !known.includes(name));
-  if (strange !== undefined)
-    throw new Error(`--level ${strange}: unknown level; use one of ${known.join(", ")}`);
+  const unknownLevel = values.level?.find((name) => !known.includes(name));
+  if (unknownLevel !== undefined)
+    throw new Error(`--level ${unknownLevel}: unknown level; use one of ${known.join(", ")}`);
   return values;
 };
 
@@ -232,7 +232,7 @@ const main = async (): Promise<number> => {
     return 2;
   }
   if (options.help) {
-    say(help);
+    print(help);
     return 0;
   }
   const chosen = options.level ?? [...(options.filter === undefined ? ["checks"] : []), ...levelNames];
@@ -260,16 +260,16 @@ const main = async (): Promise<number> => {
   if (chosen.includes("checks") || chosen.includes("postgres")) await install("test/postgres/libraries", env);
   const endPrebuild = chosen.includes("cluster") || chosen.includes("e2e") ? prebuild(env) : () => {};
   for (const step of steps) {
-    say(`\n== ${step.name}`);
+    print(`\n== ${step.name}`);
     const result = await step.start();
     if (interrupted !== undefined) endPrebuild();
     if (interrupted !== undefined) return 128 + constants.signals[interrupted];
     results.push(isStrict(process.env) ? strict(result) : result);
-    say(describeResult(results.at(-1) ?? result));
+    print(describeResult(results.at(-1) ?? result));
   }
-  say("\n== all");
-  for (const result of results) say(describeResult(result));
-  say(`\n${closingLine(results)}`);
+  print("\n== all");
+  for (const result of results) print(describeResult(result));
+  print(`\n${closingLine(results)}`);
   return exitCode(results, levelNames);
 };
 

@@ -1,7 +1,7 @@
 /** `--cluster`: runs the demo in pods if this machine supports them, otherwise against an API server without nodes. */
 import path from "node:path";
 import { runInBox } from "../../test/harness/local-cluster/box.ts";
-import { lacks, thisMachine } from "../../test/harness/runner/machine.ts";
+import { checkPrerequisites, thisMachine } from "../../test/harness/runner/machine.ts";
 import { runOnApiServer } from "./api-server.ts";
 
 const log = (line: string): void => console.log(line);
@@ -11,7 +11,7 @@ export const runOnCluster = async (setup: boolean): Promise<number> => {
   const machine = thisMachine(setup);
   const noPods = process.env["KUBEBUILDER_ASSETS"]
     ? "KUBEBUILDER_ASSETS names an API server without nodes"
-    : await lacks("e2e", machine, log);
+    : await checkPrerequisites("e2e", machine, log);
   if (noPods === undefined) {
     log(
       "The first run builds Kubernetes from source, which takes 5 to 15 minutes. To skip the build, use --kind, or set KUBEBUILDER_ASSETS to run on envtest without pods.",
@@ -19,7 +19,7 @@ export const runOnCluster = async (setup: boolean): Promise<number> => {
     return runInBox([process.execPath, path.join(import.meta.dirname, "local-cluster.ts")]);
   }
   log(`Running without pods: ${adaptHint(noPods)}`);
-  const lacking = await lacks("api", machine, log);
+  const lacking = await checkPrerequisites("api", machine, log);
   if (lacking !== undefined) throw new Error(adaptHint(lacking));
   await runOnApiServer();
   return 0;

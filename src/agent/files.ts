@@ -14,16 +14,16 @@ export const replaceFile = (file: string, text: string, mode: number): void => {
 };
 
 /** A marker file that containers check on startup. If it exists, they print it and exit 0. */
-export interface SkipNote {
-  left(): boolean;
+export interface SkipMarker {
+  exists(): boolean;
   /** Writes the marker with a one-line reason. */
-  leave(why: string): void;
+  write(why: string): void;
 }
 
 /** Keeps the marker in the parent of the per-resource directories. */
-export const makeSkipNote = (folder: string): SkipNote => {
-  const file = path.join(folder, skippedFile);
-  return { left: () => fs.existsSync(file), leave: (why) => replaceFile(file, `${why}\n`, 0o644) };
+export const makeSkipMarker = (directory: string): SkipMarker => {
+  const file = path.join(directory, skippedFile);
+  return { exists: () => fs.existsSync(file), write: (why) => replaceFile(file, `${why}\n`, 0o644) };
 };
 
 /** The state of a resource as exposed to the application. `token` is set while `held` or `uncertain`. */
@@ -36,16 +36,16 @@ export interface AppState {
 
 export interface AppFiles {
   /** Updates the files. The token is written first, so a reader that sees `held` also finds the token. */
-  show(shown: AppState): void;
+  write(shown: AppState): void;
 }
 
 /** Creates the directory on first use. Every user in the pod can read the files. */
-export const makeAppFiles = (folder: string): AppFiles => {
-  const file = (name: string) => path.join(folder, name);
+export const makeAppFiles = (directory: string): AppFiles => {
+  const file = (name: string) => path.join(directory, name);
   let last: { state: string; token: string | undefined } | undefined;
   return {
-    show({ state, token, holding }) {
-      if (last === undefined) fs.mkdirSync(folder, { recursive: true, mode: 0o755 });
+    write({ state, token, holding }) {
+      if (last === undefined) fs.mkdirSync(directory, { recursive: true, mode: 0o755 });
       const before = last;
       last = { state: "", token: "" };
       // The first update is unconditional, because a previous agent may have left stale files.

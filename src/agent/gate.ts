@@ -8,14 +8,14 @@ import type { Clock } from "../runtime/clock.ts";
 import type { HoldFailure } from "./pod-holds.ts";
 
 /** The same exit codes as the CLI. */
-const codes: Record<HoldFailure["kind"], number> = { busy: 3, lost: 4, failed: 1, unreachable: 6 };
+const exitCodes: Record<HoldFailure["kind"], number> = { busy: 3, lost: 4, failed: 1, unreachable: 6 };
 
 /** Retry interval while the agent is restarting. */
-const againMs = 500;
+const retryIntervalMs = 500;
 /** Timeout after which the request to the agent is retried. */
-const longestMs = 40_000;
+const requestTimeoutMs = 40_000;
 
-interface GateAnswer {
+interface GateResponse {
   status: number;
   body: Partial<HoldFailure>;
 }
@@ -29,10 +29,10 @@ const parse = (text: string): Partial<HoldFailure> => {
 };
 
 /** Resolves with undefined if no complete response arrives. */
-const ask = (port: number): Promise<GateAnswer | undefined> => {
-  const { promise, resolve } = Promise.withResolvers<GateAnswer | undefined>();
+const requestGate = (port: number): Promise<GateResponse | undefined> => {
+  const { promise, resolve } = Promise.withResolvers<GateResponse | undefined>();
   const request = http.request(
-    { host: "127.0.0.1", port, path: "/v1/gate", method: "POST", timeout: longestMs },
+    { host: "127.0.0.1", port, path: "/v1/gate", method: "POST", timeout: requestTimeoutMs },
     (response) => {
       let text = "";
       response.setEncoding("utf8");
@@ -56,13 +56,13 @@ export const runGate = async (environment: {
   const { env, stderr, clock } = environment;
   const port = Number(env[agentEnv.localPort] ?? localPort);
   for (;;) {
-    const answer = await ask(port);
+    const answer = await requestGate(port);
     if (answer?.status === 200) return 0;
     if (answer?.status === 409) {
       const { kind = "failed", detail = "the leases are not held" } = answer.body;
       stderr.write(`fenceline: ${detail}\n`);
-      return codes[kind] ?? 1;
+      return exitCodes[kind] ?? 1;
     }
-    if (answer?.status !== 202) await clock.sleep(againMs);
+    if (answer?.status !== 202) await clock.sleep(retryIntervalMs);
   }
 };

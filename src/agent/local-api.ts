@@ -7,7 +7,7 @@ import { type PlainServer, servePlain } from "../runtime/http/plain-server.ts";
 import { sendJson, sendProblem } from "./responses.ts";
 import type { PodHolds } from "./pod-holds.ts";
 import type { PodTask } from "./pod-task.ts";
-import { holdingOf, type ResourceHold } from "./resource-hold.ts";
+import { toHoldingBody, type ResourceHold } from "./resource-hold.ts";
 import { taskRoutes } from "./task-routes.ts";
 
 interface LocalDeps {
@@ -20,7 +20,7 @@ interface LocalDeps {
 /** How often a stream without events gets a keep-alive, in milliseconds. */
 const keepAliveMs = 15_000;
 /** Long-poll timeout, after which the gate container repeats its request. */
-const gateMs = 25_000;
+const gateTimeoutMs = 25_000;
 
 /** Responds with `lost` if the lease has ended, or `not_held` if it may still become usable. */
 const sendNotHeld = (response: ServerResponse, { resource }: ResourceHold, seen: HoldView): void => {
@@ -54,20 +54,22 @@ const stream = (hold: ResourceHold, response: ServerResponse, deps: LocalDeps): 
     const now = [seen.state, seen.token, seen.reason].join();
     if (now === sent) return;
     sent = now;
-    response.write(`event: state\ndata: ${JSON.stringify(holdingOf(hold.resource, seen, deps.moments))}\n\n`);
+    response.write(
+      `event: state\ndata: ${JSON.stringify(toHoldingBody(hold.resource, seen, deps.moments))}\n\n`,
+    );
   };
   let cancel: (() => void) | undefined;
-  const live = (): void => {
+  const keepAlive = (): void => {
     // The lease may have expired during a process pause, so report the state before the keep-alive.
     send(hold.view());
     response.write(":\n\n");
-    cancel = deps.clock.timer(keepAliveMs, live);
+    cancel = deps.clock.timer(keepAliveMs, keepAlive);
   };
-  const off = hold.subscribe(send);
+  const unsubscribe = hold.subscribe(send);
   send(hold.view());
-  cancel = deps.clock.timer(keepAliveMs, live);
+  cancel = deps.clock.timer(keepAliveMs, keepAlive);
   response.on("close", () => {
-    off();
+    unsubscribe();
     cancel?.();
   });
 };
@@ -89,10 +91,10 @@ const release = async (hold: ResourceHold, response: ServerResponse): Promise<vo
 };
 
 const gate = async ({ podHolds, clock }: LocalDeps, response: ServerResponse) => {
-  const over = new AbortController();
-  const cancel = clock.timer(gateMs, () => over.abort());
-  response.on("close", () => over.abort());
-  const answer = await podHolds.gate(over.signal);
+  const cancellation = new AbortController();
+  const cancel = clock.timer(gateTimeoutMs, () => cancellation.abort());
+  response.on("close", () => cancellation.abort());
+  const answer = await podHolds.gate(cancellation.signal);
   cancel();
   if (answer === undefined) sendJson(response, 202, { open: false });
   else if (answer === "open") sendJson(response, 200, { open: true });
@@ -113,7 +115,7 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
     const [path = ""] = url.split("?");
     const asked = `${method} ${path}`;
     if (asked === "GET /v1/holdings") {
-      const holdings = podHolds.holds.map((hold) => holdingOf(hold.resource, hold.view(), moments));
+      const holdings = podHolds.holds.map((hold) => toHoldingBody(hold.resource, hold.view(), moments));
       return sendJson(response, 200, { holdings });
     }
     if (asked === "POST /v1/gate") return void gate(deps, response);
@@ -126,7 +128,7 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
     if (hold !== undefined)
       switch (`${method} ${verb}`) {
         case "GET ":
-          return sendJson(response, 200, holdingOf(hold.resource, hold.view(), moments));
+          return sendJson(response, 200, toHoldingBody(hold.resource, hold.view(), moments));
         case "GET check":
           return check(hold, response);
         case "GET events":
@@ -135,9 +137,9 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
           return void release(hold, response);
         default:
       }
-    const ofTask = hold === undefined ? undefined : taskRoutes.get(`${method} ${verb}`);
-    if (ofTask !== undefined && task !== undefined) return void ofTask(task, request, response);
-    if (ofTask !== undefined)
+    const taskRoute = hold === undefined ? undefined : taskRoutes.get(`${method} ${verb}`);
+    if (taskRoute !== undefined && task !== undefined) return void taskRoute(task, request, response);
+    if (taskRoute !== undefined)
       return sendProblem(response, "unknown_task", {
         detail: "this pod does not belong to a FencedTask: set the pod label fenceline.dev/task",
       });

@@ -12,7 +12,7 @@ import { makeHttpClient } from "../runtime/http/client.ts";
 import { makeLifecycle, type ProcessLike } from "../runtime/lifecycle.ts";
 import { makeLineLogger } from "../runtime/line-logger.ts";
 import type { Moments } from "../runtime/moment.ts";
-import { makeAppFiles, makeSkipNote } from "./files.ts";
+import { makeAppFiles, makeSkipMarker } from "./files.ts";
 import { serveLocalApi } from "./local-api.ts";
 import { openSavedHolds } from "./saved-holds.ts";
 import { serveProbes } from "./probes.ts";
@@ -35,10 +35,10 @@ export interface AgentEnvironment {
 }
 
 /** Interval between forced garbage collections. */
-const collectEveryMs = 15 * 60_000;
+const gcIntervalMs = 15 * 60_000;
 
 /** The kubelet allows at least 2 s before SIGKILL. Leases that are not released in time expire. */
-const releaseBoundMs = 1800;
+const releaseTimeoutMs = 1800;
 
 /** Runs until stopped. A startup failure exits without releasing leases, because the application may be running. */
 export const runAgent = async (environment: AgentEnvironment): Promise<void> => {
@@ -90,7 +90,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
           random,
           log,
         });
-  const skip = makeSkipNote(config.dir);
+  const skip = makeSkipMarker(config.dir);
   const podHolds = makePodHolds({
     ...config,
     holds,
@@ -119,7 +119,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
       return task !== undefined && view?.state === "lost" && view.reason !== "released" ? lostExitCode : 0;
     },
   });
-  lifecycle.onStop("leases", releaseBoundMs, () => podHolds.end());
+  lifecycle.onStop("leases", releaseTimeoutMs, () => podHolds.end());
   podHolds.start();
   followGrants?.();
   const [local, probes] = await Promise.all([
@@ -127,9 +127,9 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
     serveProbes(config, podHolds, log),
   ]);
   log.info({ port: local.port, probePort: probes.port, wait: config.wait, onLoss: config.onLoss }, "serving");
-  const collectAgain = (): void => {
+  const collectPeriodically = (): void => {
     collect();
-    clock.timer(collectEveryMs, collectAgain);
+    clock.timer(gcIntervalMs, collectPeriodically);
   };
-  collectAgain();
+  collectPeriodically();
 };

@@ -15,8 +15,8 @@
 import type { LossAction, Wait } from "../api/agent-config.ts";
 import { after, elapsed, type MonoTime } from "../core/time.ts";
 import { acquireRetryMs } from "../holder/backoff.ts";
-import { slept, unreachableCause, type WaitEnd } from "../holder/wait.ts";
-import type { SkipNote } from "./files.ts";
+import { sleepUnlessAborted, unreachableCause, type WaitEnd } from "../holder/wait.ts";
+import type { SkipMarker } from "./files.ts";
 import type { PodTask } from "./pod-task.ts";
 import { type PodWatchDeps, watchPod } from "./pod-watch.ts";
 import type { StartGate } from "./start-gate.ts";
@@ -53,7 +53,7 @@ export interface PodHoldsDeps extends PodWatchDeps {
   startGate: StartGate | undefined;
   holds: readonly ResourceHold[];
   saved: SavedHolds;
-  skip: SkipNote;
+  skip: SkipMarker;
   task: PodTask | undefined;
   wait: Wait;
   waitTimeoutMs: number | undefined;
@@ -61,12 +61,12 @@ export interface PodHoldsDeps extends PodWatchDeps {
 }
 
 /** Bounds memory: any client that reaches the agent can invent container names. */
-const mostContainers = 256;
+const maxContainers = 256;
 
 /** With `Fail` and `Skip`: how long to wait for a coordinator that does not answer, in milliseconds. */
 const contactMs = 10_000;
 
-type NoRight = Exclude<WaitEnd, { kind: "granted" | "given_up" }>;
+type UngrantedWait = Exclude<WaitEnd, { kind: "granted" | "given_up" }>;
 
 export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const { holds, saved, skip, startGate, task, wait, waitTimeoutMs, onLoss, clock, random, log } = deps;
@@ -145,49 +145,49 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     await Promise.race([decided.promise, stopped.promise]);
   };
 
-  const giveAllBack = () => Promise.all(holds.map((hold) => hold.giveBack("released")));
+  const releaseAll = () => Promise.all(holds.map((hold) => hold.release("released")));
 
   const fail = async (why: HoldFailure): Promise<void> => {
     failure = why;
     log.warn({ error: why.detail }, "cannot start the application");
     decide("failed");
-    await giveAllBack();
+    await releaseAll();
   };
 
-  const skipTurn = async (why: string): Promise<void> => {
+  const skipRun = async (why: string): Promise<void> => {
     log.info({ why }, "skipping this run");
-    skip.leave(`fenceline: this run is skipped: ${why}`);
+    skip.write(`fenceline: this run is skipped: ${why}`);
     decide("skipped");
-    await giveAllBack();
+    await releaseAll();
   };
 
   /** Retries until the lease is held, or returns why the wait ended without it. */
-  const askFor = async (
+  const acquireWithRetry = async (
     hold: ResourceHold,
     until: MonoTime | undefined,
     signal: AbortSignal,
-  ): Promise<NoRight | undefined> => {
-    const asksOnce = (wait === "Fail" || wait === "Skip") && !isPastGate();
+  ): Promise<UngrantedWait | undefined> => {
+    const triesOnce = (wait === "Fail" || wait === "Skip") && !isPastGate();
     for (let failures = 1; ; failures += 1) {
-      const left = until === undefined ? undefined : Math.max(0, elapsed(clock.mono(), until));
-      const patience = asksOnce
+      const remainingMs = until === undefined ? undefined : Math.max(0, elapsed(clock.mono(), until));
+      const timeouts = triesOnce
         ? { waitMs: 0, contactMs }
-        : left === undefined
+        : remainingMs === undefined
           ? {}
-          : { waitMs: left, contactMs: left };
-      const end = await hold.acquire(patience, signal);
+          : { waitMs: remainingMs, contactMs: remainingMs };
+      const end = await hold.acquire(timeouts, signal);
       if (end.kind === "granted" || end.kind === "given_up" || signal.aborted) return undefined;
-      if (asksOnce || (until !== undefined && clock.mono() >= until)) return end;
-      const { detail } = failureOf(hold.resource, end);
+      if (triesOnce || (until !== undefined && clock.mono() >= until)) return end;
+      const { detail } = toHoldFailure(hold.resource, end);
       hold.trouble(detail);
       log.warn({ resource: hold.resource, error: detail }, "lease not granted; retrying");
-      const pause = Math.min(acquireRetryMs(failures, undefined, random), left ?? Infinity);
-      if (!(await slept(clock, pause, signal))) return undefined;
+      const pause = Math.min(acquireRetryMs(failures, undefined, random), remainingMs ?? Infinity);
+      if (!(await sleepUnlessAborted(clock, pause, signal))) return undefined;
     }
   };
 
-  const ask = async (signal: AbortSignal, returning: Promise<unknown>): Promise<void> => {
-    await returning;
+  const acquireAll = async (signal: AbortSignal, releasing: Promise<unknown>): Promise<void> => {
+    await releasing;
     const until =
       wait === "Block" && waitTimeoutMs !== undefined && !isPastGate()
         ? after(clock.mono(), waitTimeoutMs)
@@ -195,14 +195,14 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     for (const hold of holds) {
       if (signal.aborted) return;
       if (isLive(hold.view()) || hold.finished()) continue;
-      const end = await askFor(hold, until, signal);
+      const end = await acquireWithRetry(hold, until, signal);
       if (signal.aborted) return;
       if (end === undefined) continue;
-      const why = failureOf(hold.resource, end);
+      const why = toHoldFailure(hold.resource, end);
       // A run that already started and lost its lease must fail instead of being skipped.
-      return wait === "Skip" && end.kind === "busy" && !opened ? skipTurn(why.detail) : fail(why);
+      return wait === "Skip" && end.kind === "busy" && !opened ? skipRun(why.detail) : fail(why);
     }
-    for (const hold of holds) hold.settle();
+    for (const hold of holds) hold.persist();
     // Saving evaluates each lease's state, which may have detected a loss and started the next round.
     if (signal.aborted) return;
     const refusal = await task?.begin(signal);
@@ -217,8 +217,8 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     decide("complete");
   };
 
-  /** Starts a round. `anew` releases every lease first and uses new attempts. */
-  const begin = (anew: boolean): void => {
+  /** Starts a round. `releaseFirst` releases every lease first and uses new attempts. */
+  const begin = (releaseFirst: boolean): void => {
     round.abort();
     round = new AbortController();
     const { signal } = round;
@@ -230,13 +230,13 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     changing = true;
     stopWatch();
     sync();
-    const returning = anew ? holds.map((hold) => hold.giveBack("waiting")) : [];
+    const releasing = releaseFirst ? holds.map((hold) => hold.release("waiting")) : [];
     changing = false;
-    ask(signal, Promise.all(returning)).catch((error: unknown) => {
+    acquireAll(signal, Promise.all(releasing)).catch((error: unknown) => {
       const failed = errorOf(error);
       log.error({ error: failed }, "cannot acquire the pod's leases; retrying");
-      void slept(clock, 1000, signal).then((whole) => {
-        if (whole) begin(false);
+      void sleepUnlessAborted(clock, 1000, signal).then((completed) => {
+        if (completed) begin(false);
       });
     });
   };
@@ -244,8 +244,8 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const onHoldChange = (): void => {
     lostAt = opened && lostHold() !== undefined ? (lostAt ?? clock.mono()) : undefined;
     sync();
-    const over = phase === "failed" || phase === "skipped" || phase === "ended";
-    if (changing || over || lostHold() === undefined) return;
+    const hasEnded = phase === "failed" || phase === "skipped" || phase === "ended";
+    if (changing || hasEnded || lostHold() === undefined) return;
     if (!opened) return begin(true);
     round.abort();
     // Lets a restarted agent pass its startup probe. Until then the kubelet would not try to start any container.
@@ -269,9 +269,9 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
       }
       for (const hold of holds) hold.restore();
       for (const hold of holds) hold.subscribe(onHoldChange);
-      if (skip.left()) {
+      if (skip.exists()) {
         decide("skipped");
-        void giveAllBack();
+        void releaseAll();
       } else if (lostHold() === undefined) begin(false);
       else onHoldChange();
     },
@@ -292,12 +292,13 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     },
     workAfterLossMs: () => (lostAt === undefined ? 0 : elapsed(lostAt, clock.mono())),
     started(container) {
-      const again = containers.delete(container);
+      const isRestart = containers.delete(container);
       containers.add(container);
       const [oldest] = containers;
-      if (containers.size > mostContainers && oldest !== undefined) containers.delete(oldest);
-      const over = phase === "failed" || lostHold() !== undefined || holds.some((hold) => hold.finished());
-      if (!again || !over || phase === "ended") return;
+      if (containers.size > maxContainers && oldest !== undefined) containers.delete(oldest);
+      const hasEnded =
+        phase === "failed" || lostHold() !== undefined || holds.some((hold) => hold.finished());
+      if (!isRestart || !hasEnded || phase === "ended") return;
       log.info({ container }, "application container restarted; starting a new attempt");
       begin(true);
     },
@@ -319,12 +320,12 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
       stopWatch();
       decide("ended");
       await task?.flush();
-      await giveAllBack();
+      await releaseAll();
     },
   };
 };
 
-const failureOf = (resource: string, end: NoRight): HoldFailure => {
+const toHoldFailure = (resource: string, end: UngrantedWait): HoldFailure => {
   switch (end.kind) {
     case "busy":
       return { kind: "busy", detail: `${resource}: busy: ${end.detail}` };

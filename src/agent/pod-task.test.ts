@@ -18,10 +18,10 @@ const refusal = (code: string, more = {}): Reply<never> => ({
   problem: { code, detail: "says the test", ...more },
 });
 
-let folder: string;
+let directory: string;
 let clock: FakeClock;
 /** Requests received by the coordinator, with their times. */
-let told: { at: number; what: string }[];
+let requests: { at: number; what: string }[];
 let answers: { begin: Reply<{ checkpoint?: TaskCheckpoint }>[]; checkpoint: Reply<never>[] };
 let held: HeldBody | undefined;
 let lose: () => void;
@@ -43,40 +43,40 @@ const agent = (): PodTask =>
         return () => {};
       },
     },
-    folder,
+    folder: directory,
     client: {
       async begin(task, { token, id }) {
-        told.push({ at: clock.mono(), what: `begin ${task} ${id} ${token}` });
+        requests.push({ at: clock.mono(), what: `begin ${task} ${id} ${token}` });
         return answers.begin.shift() ?? ok({});
       },
       async checkpoint(_, { token, sequence, value }) {
-        told.push({ at: clock.mono(), what: `${token}: ${sequence} ${value}` });
+        requests.push({ at: clock.mono(), what: `${token}: ${sequence} ${value}` });
         await clock.sleep(10);
         return answers.checkpoint.shift() ?? ok({ sequence });
       },
       async end(_, { token, outcome, reason }) {
-        told.push({ at: clock.mono(), what: `${token}: ${outcome} ${reason}` });
+        requests.push({ at: clock.mono(), what: `${token}: ${outcome} ${reason}` });
         return ok({ resource: "shop/orders", state: outcome, reason: "Completed" });
       },
     },
-    saved: openSavedHolds(path.join(folder, "state")),
+    saved: openSavedHolds(path.join(directory, "state")),
     clock,
     random: makeFakeRandom(),
     log: silentLogger,
   });
 
-const whats = () => told.map(({ what }) => what);
+const requestLines = () => requests.map(({ what }) => what);
 const signal = new AbortController().signal;
-const file = () => path.join(folder, "checkpoint");
+const file = () => path.join(directory, "checkpoint");
 
 beforeEach(() => {
-  folder = mkdtempSync(path.join(tmpdir(), "fenceline-task-"));
+  directory = mkdtempSync(path.join(tmpdir(), "fenceline-task-"));
   clock = makeFakeClock();
-  told = [];
+  requests = [];
   answers = { begin: [], checkpoint: [] };
   held = { attempt, token: 42n as Token };
 });
-afterEach(() => rmSync(folder, { recursive: true }));
+afterEach(() => rmSync(directory, { recursive: true }));
 
 describe("beginning an attempt", () => {
   it("retries when the coordinator is unreachable or unavailable", async () => {
@@ -89,7 +89,7 @@ describe("beginning an attempt", () => {
     const begun = task.begin(signal);
     await clock.advance(10_000);
     expect(await begun).toBeUndefined();
-    expect(whats()).toEqual(Array.from({ length: 3 }, () => "begin shop/import import-1 42"));
+    expect(requestLines()).toEqual(Array.from({ length: 3 }, () => "begin shop/import import-1 42"));
     expect(task.checkpoint()).toEqual({ sequence: 7, value: "row 7" });
     expect(readFileSync(file(), "utf8")).toBe("row 7");
   });
@@ -99,7 +99,7 @@ describe("beginning an attempt", () => {
     async (code) => {
       answers.begin = [refusal(code)];
       expect(await agent().begin(signal)).toMatchObject({ code });
-      expect(told).toHaveLength(1);
+      expect(requests).toHaveLength(1);
     },
   );
 
@@ -110,9 +110,9 @@ describe("beginning an attempt", () => {
     await clock.advance(1000);
     over.abort();
     await begun;
-    const { length } = told;
+    const { length } = requests;
     await clock.advance(60_000);
-    expect(told).toHaveLength(length);
+    expect(requests).toHaveLength(length);
   });
 
   it("begins once per token, even across agent restarts", async () => {
@@ -120,11 +120,11 @@ describe("beginning an attempt", () => {
     await agent().begin(signal);
     const next = agent();
     await next.begin(signal);
-    expect(told).toHaveLength(1);
+    expect(requests).toHaveLength(1);
     expect(next.checkpoint()).toEqual({ sequence: 7, value: "row 7" });
     held = { attempt, token: 43n as Token };
     await next.begin(signal);
-    expect(whats().at(-1)).toBe("begin shop/import import-1 43");
+    expect(requestLines().at(-1)).toBe("begin shop/import import-1 43");
     expect(next.checkpoint()).toBeUndefined();
     expect(existsSync(file())).toBe(false);
   });
@@ -138,7 +138,7 @@ describe("checkpoints", () => {
   beforeEach(async () => {
     task = agent();
     await task.begin(signal);
-    told = [];
+    requests = [];
   });
 
   it("sends the first immediately and coalesces later ones to one per two seconds", async () => {
@@ -146,15 +146,15 @@ describe("checkpoints", () => {
     await clock.advance(0);
     const all = [first, ...[2, 3, 4].map((sequence) => keep(sequence))];
     await clock.advance(100);
-    expect(told).toEqual([{ at: 0, what: "42: 1 row 1" }]);
+    expect(requests).toEqual([{ at: 0, what: "42: 1 row 1" }]);
     expect(readFileSync(file(), "utf8")).toBe("row 1");
     await clock.advance(2000);
-    expect(told.slice(1)).toEqual([{ at: 2010, what: "42: 4 row 4" }]);
+    expect(requests.slice(1)).toEqual([{ at: 2010, what: "42: 4 row 4" }]);
     expect(await Promise.all(all)).toMatchObject([kept(1), kept(4), kept(4), kept(4)]);
     await clock.advance(10_000);
     const later = keep(5);
     await clock.advance(100);
-    expect(told.at(-1)).toEqual({ at: 12_100, what: "42: 5 row 5" });
+    expect(requests.at(-1)).toEqual({ at: 12_100, what: "42: 5 row 5" });
     expect(await later).toMatchObject(kept(5));
   });
 
@@ -162,7 +162,7 @@ describe("checkpoints", () => {
     const [first, again] = [keep(1), keep(1)];
     await clock.advance(100);
     expect(await Promise.all([first, again, keep(1)])).toMatchObject([kept(1), kept(1), kept(1)]);
-    expect(told).toHaveLength(1);
+    expect(requests).toHaveLength(1);
   });
 
   it("rejects an older sequence, or the same sequence with a different value", async () => {
@@ -172,7 +172,7 @@ describe("checkpoints", () => {
     await clock.advance(100);
     await first;
     expect(await keep(4)).toMatchObject(odd);
-    expect(told).toHaveLength(1);
+    expect(requests).toHaveLength(1);
   });
 
   it("discards a rejected checkpoint and allows it to be resubmitted", async () => {
@@ -190,7 +190,7 @@ describe("checkpoints", () => {
     answers.checkpoint = Array.from({ length: 99 }, () => silent);
     const waiting = [keep(1), keep(2)];
     await clock.advance(5000);
-    expect(told.length).toBeGreaterThan(2);
+    expect(requests.length).toBeGreaterThan(2);
     lose();
     await clock.advance(100);
     const lost = { kind: "refused", problem: { code: "lost" } };
@@ -204,7 +204,7 @@ describe("checkpoints", () => {
     void keep(2);
     const end = task.end("Failed", "no disk");
     await clock.advance(100);
-    expect(whats()).toEqual(["42: 1 row 1", "42: 2 row 2", "42: Failed no disk"]);
+    expect(requestLines()).toEqual(["42: 1 row 1", "42: 2 row 2", "42: Failed no disk"]);
     expect(await end).toMatchObject({ kind: "ok", value: { state: "Failed" } });
   });
 });

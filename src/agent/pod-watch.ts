@@ -2,9 +2,9 @@
 import { type PodLifecycle, podStates } from "../core/pod.ts";
 import { decideReacquire, type Interruption } from "../core/pod-lease.ts";
 import { elapsed } from "../core/time.ts";
-import { answerMs } from "../holder/backoff.ts";
+import { acquireResponseMs } from "../holder/backoff.ts";
 import { call, type ClientDeps, pathOf, type Reply } from "../holder/client.ts";
-import { slept } from "../holder/wait.ts";
+import { sleepUnlessAborted } from "../holder/wait.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 
 const parsePod = (body: unknown): PodLifecycle | undefined => {
@@ -22,7 +22,7 @@ export interface PodWatchDeps extends RuntimeDeps {
 export const makePodReader =
   (deps: ClientDeps): PodWatchDeps["readPod"] =>
   (resource, signal) =>
-    call(deps, pathOf("resources", resource, "/pod"), parsePod, { timeoutMs: answerMs, signal });
+    call(deps, pathOf("resources", resource, "/pod"), parsePod, { timeoutMs: acquireResponseMs, signal });
 
 /** The first interval also lets the kubelet report a container that started just before the loss. */
 const minPollIntervalMs = 2000;
@@ -50,7 +50,11 @@ export const watchPod = async (
   let initial: readonly string[] | undefined;
   let elapsedMs = 0;
   while (
-    await slept(clock, Math.min(maxPollIntervalMs, Math.max(minPollIntervalMs, elapsedMs / 20)), signal)
+    await sleepUnlessAborted(
+      clock,
+      Math.min(maxPollIntervalMs, Math.max(minPollIntervalMs, elapsedMs / 20)),
+      signal,
+    )
   ) {
     const reply = await readPod(resource, signal);
     if (signal.aborted) break;

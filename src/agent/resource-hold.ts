@@ -3,7 +3,7 @@
  *
  * An attempt that has ended never regains the lease; the hold starts a new attempt instead.
  */
-import { traceIdOf } from "../api/headers.ts";
+import { deriveTraceId } from "../api/headers.ts";
 import type { LossReason } from "../core/loss.ts";
 import type { HeldBody } from "../holder/client.ts";
 import type { Holder, HolderAttempt, ReleaseEnd } from "../holder/holder.ts";
@@ -46,7 +46,7 @@ export interface ResourceHold {
   /** Records why the next request is delayed. */
   trouble(text: string): void;
   /** Releases the lease. The state becomes `next`, except that `released` does not replace `lost`. */
-  giveBack(next: "waiting" | "released"): Promise<ReleaseEnd>;
+  release(next: "waiting" | "released"): Promise<ReleaseEnd>;
   /** Releases at the application's request. */
   finish(): Promise<ReleaseEnd>;
   /** Stops renewing, so that the lease expires. */
@@ -54,12 +54,12 @@ export interface ResourceHold {
   /** Forgets an attempt that is over. */
   forget(): void;
   /** Writes the current state to the state volume and the application's files. Throws if a write fails. */
-  settle(): void;
+  persist(): void;
 }
 
 export const isLive = ({ state }: HoldView): boolean => state === "held" || state === "uncertain";
 
-const endOf = ({ state, reason }: HoldView): LossReason | undefined => {
+const endReason = ({ state, reason }: HoldView): LossReason | undefined => {
   if (state === "lost") return reason ?? "deadline";
   return state === "released" ? "released" : undefined;
 };
@@ -72,14 +72,14 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
   let grant: Grant | undefined;
   let attempt: string | undefined;
   /** The state reported while there is no attempt. */
-  let rest: HoldView = { state: "waiting", safeForMs: 0 };
+  let idleView: HoldView = { state: "waiting", safeForMs: 0 };
   let finished = false;
 
-  const view = (): HoldView => current?.view() ?? rest;
+  const view = (): HoldView => current?.view() ?? idleView;
 
-  const memoryOf = (seen: HoldView): SavedHold | undefined => {
+  const toSavedHold = (seen: HoldView): SavedHold | undefined => {
     if (attempt === undefined) return undefined;
-    const ended = finished ? "released" : endOf(seen);
+    const ended = finished ? "released" : endReason(seen);
     return {
       attempt,
       ...(grant === undefined ? {} : { grant, deadline: moments.in(seen.safeForMs) }),
@@ -88,17 +88,17 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
   };
 
   const show = (seen: HoldView): void =>
-    files.show({
+    files.write({
       state: seen.state,
       token: seen.token?.toString(),
-      holding: `${JSON.stringify(holdingOf(resource, seen, moments))}\n`,
+      holding: `${JSON.stringify(toHoldingBody(resource, seen, moments))}\n`,
     });
 
   // Save a grant before the application sees it, but expose a loss before saving it.
   const settle = (): void => {
     const seen = view();
     if (!isLive(seen)) show(seen);
-    saved.write(name, memoryOf(seen));
+    saved.write(name, toSavedHold(seen));
     if (isLive(seen)) show(seen);
   };
 
@@ -128,7 +128,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
     changed();
   };
 
-  const take = (holding: HolderAttempt): void => {
+  const attach = (holding: HolderAttempt): void => {
     current = holding;
     holding.subscribe(() => {
       if (current === holding) changed();
@@ -138,11 +138,11 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
   const detach = (next: HoldView): HolderAttempt | undefined => {
     const before = current;
     current = undefined;
-    rest = next;
+    idleView = next;
     return before;
   };
 
-  const releaseOf = async (holding: HolderAttempt | undefined): Promise<ReleaseEnd> => {
+  const releaseAttempt = async (holding: HolderAttempt | undefined): Promise<ReleaseEnd> => {
     const end = (await holding?.release()) ?? { kind: "never_held" };
     const fields = { resource, outcome: end.kind };
     if (end.kind === "released") log.info(fields, "released the lease");
@@ -155,10 +155,11 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
     return end;
   };
 
-  const giveBack: ResourceHold["giveBack"] = async (next) => {
+  const giveBack: ResourceHold["release"] = async (next) => {
     if (next === "released") {
-      const end = await releaseOf(current);
-      if (current === undefined && rest.state === "waiting") rest = { state: "released", safeForMs: 0 };
+      const end = await releaseAttempt(current);
+      if (current === undefined && idleView.state === "waiting")
+        idleView = { state: "released", safeForMs: 0 };
       changed();
       return end;
     }
@@ -167,7 +168,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
     grant = undefined;
     finished = false;
     changed();
-    return releaseOf(before);
+    return releaseAttempt(before);
   };
 
   return {
@@ -184,43 +185,43 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       return () => void listeners.delete(listener);
     },
     restore() {
-      const memory = saved.read(name);
-      attempt = memory?.attempt;
-      grant = memory?.grant;
-      finished = memory?.ended === "released";
-      if (memory?.grant === undefined) {
-        if (finished) rest = { state: "released", safeForMs: 0 };
+      const savedHold = saved.read(name);
+      attempt = savedHold?.attempt;
+      grant = savedHold?.grant;
+      finished = savedHold?.ended === "released";
+      if (savedHold?.grant === undefined) {
+        if (finished) idleView = { state: "released", safeForMs: 0 };
       } else {
-        const over = memory.deadline === undefined || memory.ended !== undefined;
-        const safeForMs = over || memory.deadline === undefined ? 0 : moments.until(memory.deadline);
-        log.info({ resource, attempt, token: memory.grant.token, safeForMs }, "restoring a saved lease");
+        const over = savedHold.deadline === undefined || savedHold.ended !== undefined;
+        const safeForMs = over || savedHold.deadline === undefined ? 0 : moments.until(savedHold.deadline);
+        log.info({ resource, attempt, token: savedHold.grant.token, safeForMs }, "restoring a saved lease");
         const holding = holder.hold({
           resource,
-          attempt: memory.attempt,
+          attempt: savedHold.attempt,
           label: deps.label,
-          resume: { grant: memory.grant, safeForMs },
+          resume: { grant: savedHold.grant, safeForMs },
           onTerm,
         });
         if (finished) {
-          rest = { state: "released", safeForMs: 0 };
-          void releaseOf(holding);
-        } else if (memory.ended !== undefined && memory.ended !== "deadline") {
-          rest = { state: "lost", reason: memory.ended, safeForMs: 0 };
+          idleView = { state: "released", safeForMs: 0 };
+          void releaseAttempt(holding);
+        } else if (savedHold.ended !== undefined && savedHold.ended !== "deadline") {
+          idleView = { state: "lost", reason: savedHold.ended, safeForMs: 0 };
         } else {
-          take(holding);
+          attach(holding);
         }
       }
       settle();
     },
     async acquire({ waitMs, contactMs }, signal) {
       const own = (attempt ??= random.uuid());
-      rest = { state: "waiting", safeForMs: 0 };
+      idleView = { state: "waiting", safeForMs: 0 };
       settle();
       const holding = holder.hold(
         { resource, attempt: own, label: deps.label, waitMs, contactMs, onTerm },
         signal,
       );
-      take(holding);
+      attach(holding);
       changed();
       const end = await holding.granted;
       if (end.kind === "granted") {
@@ -230,7 +231,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
             resource,
             attempt: own,
             holder: end.holder,
-            traceId: traceIdOf(own),
+            traceId: deriveTraceId(own),
             token,
             guarantee,
             openEffects,
@@ -246,15 +247,15 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
         changed();
       }
       // The grant may have arrived too late to be usable.
-      await releaseOf(holding);
+      await releaseAttempt(holding);
       return end;
     },
     trouble(text) {
-      if (current !== undefined || rest.state !== "waiting") return;
-      rest = { ...rest, trouble: text };
+      if (current !== undefined || idleView.state !== "waiting") return;
+      idleView = { ...idleView, trouble: text };
       changed();
     },
-    giveBack,
+    release: giveBack,
     async finish() {
       finished = true;
       // Save first, so that an agent restarted during the release does not renew this lease.
@@ -268,19 +269,19 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       grant = undefined;
       changed();
     },
-    settle,
+    persist: settle,
   };
 };
 
 /** The holding object of the HTTP API and `holding.json`. */
-export const holdingOf = (resource: string, seen: HoldView, moments: Moments) => ({
+export const toHoldingBody = (resource: string, seen: HoldView, moments: Moments) => ({
   resource,
   state: seen.state,
   token: seen.token?.toString() ?? null,
   guarantee: seen.guarantee ?? null,
   safeForMs: Math.floor(seen.safeForMs),
   /** The deadline in milliseconds since boot, which readers can compare with /proc/uptime. */
-  safeUntilUptimeMs: isLive(seen) ? floorOf(moments.in(seen.safeForMs).uptime) : null,
+  safeUntilUptimeMs: isLive(seen) ? floorOrNull(moments.in(seen.safeForMs).uptime) : null,
   ...(seen.openEffects === undefined ? {} : { openEffects: seen.openEffects }),
   ...(seen.reason === undefined ? {} : { reason: seen.reason }),
   ...(seen.waitingFor === undefined ? {} : { waitingFor: seen.waitingFor }),
@@ -288,4 +289,4 @@ export const holdingOf = (resource: string, seen: HoldView, moments: Moments) =>
   ...(seen.trouble === undefined ? {} : { trouble: seen.trouble }),
 });
 
-const floorOf = (value: number | null): number | null => (value === null ? null : Math.floor(value));
+const floorOrNull = (value: number | null): number | null => (value === null ? null : Math.floor(value));

@@ -29,7 +29,7 @@ export interface SavedTask {
 
 export interface SavedHolds {
   read(name: string): SavedHold | undefined;
-  write(name: string, memory: SavedHold | undefined): void;
+  write(name: string, savedHold: SavedHold | undefined): void;
   /** Whether the application has ever been allowed to start. */
   opened(): boolean;
   open(): void;
@@ -37,7 +37,7 @@ export interface SavedHolds {
   saveTask(task: SavedTask): void;
 }
 
-const fieldsOf = (text: string | undefined): Record<string, unknown> => {
+const parseObject = (text: string | undefined): Record<string, unknown> => {
   try {
     const value: unknown = JSON.parse(text ?? "{}");
     return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
@@ -47,7 +47,7 @@ const fieldsOf = (text: string | undefined): Record<string, unknown> => {
 };
 
 const readHold = (text: string | undefined): SavedHold | undefined => {
-  const { attempt, grant, deadline, ended } = fieldsOf(text);
+  const { attempt, grant, deadline, ended } = parseObject(text);
   if (typeof attempt !== "string") return undefined;
   const known = readGrant(grant);
   const moment = readMoment(deadline);
@@ -61,14 +61,16 @@ const readHold = (text: string | undefined): SavedHold | undefined => {
 };
 
 const readTask = (text: string | undefined): SavedTask | undefined => {
-  const { token, checkpoint } = fieldsOf(text);
+  const { token, checkpoint } = parseObject(text);
   return typeof token === "string" ? { token, checkpoint: parseCheckpoint(checkpoint) } : undefined;
 };
 
-const format = (memory: SavedHold | undefined): string =>
-  JSON.stringify(memory ?? {}, (_, value: unknown) => (typeof value === "bigint" ? value.toString() : value));
+const format = (savedHold: SavedHold | undefined): string =>
+  JSON.stringify(savedHold ?? {}, (_, value: unknown) =>
+    typeof value === "bigint" ? value.toString() : value,
+  );
 
-const contentOf = (file: string): string | undefined => {
+const readIfExists = (file: string): string | undefined => {
   try {
     return fs.readFileSync(file, "utf8");
   } catch (error) {
@@ -78,18 +80,18 @@ const contentOf = (file: string): string | undefined => {
 };
 
 /** Creates the directory if needed. Write errors are thrown, because an unsaved lease cannot survive a restart. */
-export const openSavedHolds = (folder: string): SavedHolds => {
-  fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
-  const file = (name: string) => path.join(folder, `${name}.json`);
+export const openSavedHolds = (directory: string): SavedHolds => {
+  fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
+  const file = (name: string) => path.join(directory, `${name}.json`);
   // Resource names have no underscore, so these file names cannot collide with them.
-  const pod = path.join(folder, "pod_opened");
-  const task = path.join(folder, "pod_task");
+  const pod = path.join(directory, "pod_opened");
+  const task = path.join(directory, "pod_task");
   return {
-    read: (name) => readHold(contentOf(file(name))),
-    write: (name, memory) => replaceFile(file(name), format(memory), 0o600),
-    opened: () => contentOf(pod) !== undefined,
+    read: (name) => readHold(readIfExists(file(name))),
+    write: (name, savedHold) => replaceFile(file(name), format(savedHold), 0o600),
+    opened: () => readIfExists(pod) !== undefined,
     open: () => replaceFile(pod, "", 0o600),
-    task: () => readTask(contentOf(task)),
+    task: () => readTask(readIfExists(task)),
     saveTask: (known) => replaceFile(task, JSON.stringify(known), 0o600),
   };
 };

@@ -1,14 +1,14 @@
 /** The FencedTask routes of the local API. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { checkpointBodyMax, checkpointMaxBytes } from "../api/agent-config.ts";
+import { maxCheckpointBodyBytes, maxCheckpointBytes } from "../api/agent-config.ts";
 import { parseCheckpoint } from "../holder/task-client.ts";
 import { readBody } from "../runtime/http/plain-server.ts";
 import { sendJson, sendProblem } from "./responses.ts";
-import type { PodTask, Said } from "./pod-task.ts";
+import type { PodTask, TaskCallResult } from "./pod-task.ts";
 
 /** Parses the body. Returns `{}` if it is empty, and undefined if it is not a JSON object. */
-const fieldsOf = async (request: IncomingMessage): Promise<Record<string, unknown> | undefined> => {
-  const text = await readBody(request, checkpointBodyMax);
+const readJsonObject = async (request: IncomingMessage): Promise<Record<string, unknown> | undefined> => {
+  const text = await readBody(request, maxCheckpointBodyBytes);
   if (text === "") return {};
   try {
     const value: unknown = JSON.parse(text ?? "");
@@ -18,10 +18,13 @@ const fieldsOf = async (request: IncomingMessage): Promise<Record<string, unknow
   }
 };
 
-const answer = async (response: ServerResponse, saying: Promise<Said<object>>): Promise<void> => {
-  const said = await saying;
-  if (said.kind === "ok") return sendJson(response, 200, said.value);
-  const { code, detail } = said.problem;
+const sendResult = async (
+  response: ServerResponse,
+  pending: Promise<TaskCallResult<object>>,
+): Promise<void> => {
+  const result = await pending;
+  if (result.kind === "ok") return sendJson(response, 200, result.value);
+  const { code, detail } = result.problem;
   sendProblem(response, code, { detail });
 };
 
@@ -40,22 +43,22 @@ export const taskRoutes: ReadonlyMap<string, Route> = new Map<string, Route>([
   [
     "POST checkpoint",
     async (task, request, response) => {
-      const checkpoint = parseCheckpoint(await fieldsOf(request));
-      if (checkpoint !== undefined && Buffer.byteLength(checkpoint.value) <= checkpointMaxBytes)
-        return answer(response, task.keep(checkpoint));
+      const checkpoint = parseCheckpoint(await readJsonObject(request));
+      if (checkpoint !== undefined && Buffer.byteLength(checkpoint.value) <= maxCheckpointBytes)
+        return sendResult(response, task.keep(checkpoint));
       sendProblem(response, "invalid_request", {
-        detail: `expected {"sequence": 1, "value": "…"} with an increasing integer and a string of at most ${checkpointMaxBytes} bytes`,
+        detail: `expected {"sequence": 1, "value": "…"} with an increasing integer and a string of at most ${maxCheckpointBytes} bytes`,
       });
     },
   ],
-  ["POST complete", (task, _, response) => answer(response, task.end("Succeeded"))],
+  ["POST complete", (task, _, response) => sendResult(response, task.end("Succeeded"))],
   [
     "POST fail",
     async (task, request, response) => {
-      const body = await fieldsOf(request);
+      const body = await readJsonObject(request);
       const reason = body?.["reason"];
       if (body !== undefined && (reason === undefined || typeof reason === "string"))
-        return answer(response, task.end("Failed", reason));
+        return sendResult(response, task.end("Failed", reason));
       sendProblem(response, "invalid_request", { detail: 'expected {"reason": "…"} or an empty body' });
     },
   ],

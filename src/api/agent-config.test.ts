@@ -14,10 +14,10 @@ import {
   probePort,
   readAgentConfig,
   readResources,
-  resourcesMax,
+  maxResourcesPerPod,
   startedPath,
   stateDir,
-  waits,
+  waitModes,
 } from "./agent-config.ts";
 
 const env = {
@@ -121,11 +121,11 @@ describe("the agent's public names", () => {
       agentUrl: "FENCELINE_AGENT_URL",
       gatewayUrl: "FENCELINE_GATEWAY_URL",
     });
-    expect([waits, lossActions]).toEqual([
+    expect([waitModes, lossActions]).toEqual([
       ["Block", "Fail", "Start", "Skip"],
       ["Terminate", "Report"],
     ]);
-    expect(resourcesMax).toBe(8);
+    expect(maxResourcesPerPod).toBe(8);
     expect(Object.values(agentEnv).every((name) => name.startsWith("FENCELINE_"))).toBe(true);
   });
 });

@@ -61,16 +61,16 @@ export const appEnv = {
   gatewayUrl: "FENCELINE_GATEWAY_URL",
 } as const;
 
-export const waits = ["Block", "Fail", "Start", "Skip"] as const;
-export type Wait = (typeof waits)[number];
+export const waitModes = ["Block", "Fail", "Start", "Skip"] as const;
+export type Wait = (typeof waitModes)[number];
 export const lossActions = ["Terminate", "Report"] as const;
 export type LossAction = (typeof lossActions)[number];
 /** Maximum number of resources per pod. */
-export const resourcesMax = 8;
+export const maxResourcesPerPod = 8;
 /** Maximum size of a checkpoint value. */
-export const checkpointMaxBytes = 16_384;
+export const maxCheckpointBytes = 16_384;
 /** Maximum size of a checkpoint request. JSON escaping can expand each byte to six. */
-export const checkpointBodyMax = 6 * checkpointMaxBytes + 1024;
+export const maxCheckpointBodyBytes = 6 * maxCheckpointBytes + 1024;
 
 /** The agent's environment. Those without a default are required. */
 export const agentEnv = {
@@ -80,7 +80,7 @@ export const agentEnv = {
   namespace: "FENCELINE_NAMESPACE",
   /** One to eight resource names in the pod's namespace, separated by commas. */
   resources: "FENCELINE_RESOURCES",
-  /** One of {@link waits}; default `Block`. */
+  /** One of {@link waitModes}; default `Block`. */
   wait: "FENCELINE_WAIT",
   /** Whole seconds, 1 … 604800. Default: no timeout. */
   waitTimeout: "FENCELINE_WAIT_TIMEOUT",
@@ -158,13 +158,15 @@ export const readResources = (text: string): string[] => {
   const names = [...new Set(text.split(",").map((name) => name.trim()))]
     .filter((name) => name !== "")
     .toSorted();
-  const odd = names.find((name) => name.length > 253 || !subdomain.test(name));
-  if (odd !== undefined)
+  const invalidName = names.find((name) => name.length > 253 || !subdomain.test(name));
+  if (invalidName !== undefined)
     throw new AgentConfigError(
-      `${odd.slice(0, 80)} is not a valid resource name: give lower-case letters, digits, dots and dashes`,
+      `${invalidName.slice(0, 80)} is not a valid resource name: give lower-case letters, digits, dots and dashes`,
     );
-  if (names.length === 0 || names.length > resourcesMax)
-    throw new AgentConfigError(`${names.length} resources: give 1 to ${resourcesMax} names, comma-separated`);
+  if (names.length === 0 || names.length > maxResourcesPerPod)
+    throw new AgentConfigError(
+      `${names.length} resources: give 1 to ${maxResourcesPerPod} names, comma-separated`,
+    );
   return names;
 };
 
@@ -183,24 +185,24 @@ const readProbeTargets = (env: Environment): AgentConfig["probeTargets"] => {
 
 /** Reads the environment; throws an {@link AgentConfigError} that names the variable. */
 export const readAgentConfig = (env: Environment): AgentConfig => {
-  const given = (name: string): string | undefined => env[name] || undefined;
+  const readOptional = (name: string): string | undefined => env[name] || undefined;
   const required = (name: string): string => {
-    const value = given(name);
+    const value = readOptional(name);
     if (value === undefined) throw new AgentConfigError(`${name} is not set`);
     return value;
   };
   const oneOf = <T extends string>(name: string, words: readonly T[], otherwise: T): T => {
-    const value = given(name) ?? otherwise;
+    const value = readOptional(name) ?? otherwise;
     const found = words.find((word) => word === value);
     if (found === undefined) throw new AgentConfigError(`${name}=${value}: give ${words.join(", ")}`);
     return found;
   };
-  const whole = (name: string, least: number, most: number): number | undefined => {
-    const value = given(name);
+  const readInteger = (name: string, min: number, max: number): number | undefined => {
+    const value = readOptional(name);
     if (value === undefined) return undefined;
     const number = /^\d{1,7}$/.test(value) ? Number(value) : Number.NaN;
-    if (number >= least && number <= most) return number;
-    throw new AgentConfigError(`${name}=${value}: give a whole number from ${least} to ${most}`);
+    if (number >= min && number <= max) return number;
+    throw new AgentConfigError(`${name}=${value}: give a whole number from ${min} to ${max}`);
   };
 
   const server = required(agentEnv.server);
@@ -209,10 +211,10 @@ export const readAgentConfig = (env: Environment): AgentConfig => {
   const namespace = required(agentEnv.namespace);
   if (!label.test(namespace))
     throw new AgentConfigError(`${agentEnv.namespace}=${namespace} is not a valid namespace`);
-  const wait = oneOf(agentEnv.wait, waits, "Block");
-  const seconds = whole(agentEnv.waitTimeout, 1, 604_800);
+  const wait = oneOf(agentEnv.wait, waitModes, "Block");
+  const seconds = readInteger(agentEnv.waitTimeout, 1, 604_800);
   const resources = readResources(required(agentEnv.resources));
-  const task = given(agentEnv.task);
+  const task = readOptional(agentEnv.task);
   if (task !== undefined && (!subdomain.test(task) || resources.length > 1 || wait === "Start"))
     throw new AgentConfigError(
       `${agentEnv.task}=${task}: give the name of a FencedTask, one resource, and a ${agentEnv.wait} other than Start`,
@@ -224,27 +226,30 @@ export const readAgentConfig = (env: Environment): AgentConfig => {
     wait,
     waitTimeoutMs: seconds === undefined ? undefined : seconds * 1000,
     onLoss: oneOf(agentEnv.onLoss, lossActions, "Terminate"),
-    label: given(agentEnv.label)?.slice(0, 128),
+    label: readOptional(agentEnv.label)?.slice(0, 128),
     task:
       task === undefined
         ? undefined
-        : { name: `${namespace}/${task}`, id: given(agentEnv.taskAttempt) ?? given(agentEnv.label) },
+        : {
+            name: `${namespace}/${task}`,
+            id: readOptional(agentEnv.taskAttempt) ?? readOptional(agentEnv.label),
+          },
     tokenFile: required(agentEnv.tokenFile),
     caFile: required(agentEnv.caFile),
-    dir: given(agentEnv.dir) ?? appDir,
-    stateDir: given(agentEnv.stateDir) ?? stateDir,
-    startGateDir: given(agentEnv.startGateDir),
+    dir: readOptional(agentEnv.dir) ?? appDir,
+    stateDir: readOptional(agentEnv.stateDir) ?? stateDir,
+    startGateDir: readOptional(agentEnv.startGateDir),
     optedIn: (env[agentEnv.inject] ?? "true") === "true",
     probeTargets: readProbeTargets(env),
-    localPort: whole(agentEnv.localPort, 0, 65_535) ?? localPort,
-    probePort: whole(agentEnv.probePort, 0, 65_535) ?? probePort,
+    localPort: readInteger(agentEnv.localPort, 0, 65_535) ?? localPort,
+    probePort: readInteger(agentEnv.probePort, 0, 65_535) ?? probePort,
     gateway:
-      given(agentEnv.gatewayResources) === undefined
+      readOptional(agentEnv.gatewayResources) === undefined
         ? undefined
         : {
             server: required(agentEnv.gatewayServer),
             resources: readResources(required(agentEnv.gatewayResources)),
-            firstPort: whole(agentEnv.gatewayPort, 1, 65_535) ?? firstGatewayPort,
+            firstPort: readInteger(agentEnv.gatewayPort, 1, 65_535) ?? firstGatewayPort,
           },
     logLevel: oneOf(agentEnv.logLevel, ["debug", "info", "warn", "error"], "info"),
   };

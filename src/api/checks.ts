@@ -147,15 +147,15 @@ export const checks = {
 export type CheckCode = keyof typeof checks;
 export const checkList = Object.entries(checks) as [CheckCode, CheckText][];
 
-const codesOf = (
+const indexCodes = (
   names: (check: CheckText) => readonly string[] | undefined,
 ): ReadonlyMap<string, CheckCode> =>
   new Map(checkList.flatMap(([code, check]) => (names(check) ?? []).map((name) => [name, code])));
-const byCondition = codesOf(({ conditions }) => conditions);
-const byEvent = codesOf(({ events }) => events);
+const byCondition = indexCodes(({ conditions }) => conditions);
+const byEvent = indexCodes(({ events }) => events);
 
-export const codeOfCondition = (type: string): CheckCode | undefined => byCondition.get(type);
-export const codeOfEvent = (reason: EventReason): CheckCode | undefined => byEvent.get(reason);
+export const findConditionCode = (type: string): CheckCode | undefined => byCondition.get(type);
+export const findEventCode = (reason: EventReason): CheckCode | undefined => byEvent.get(reason);
 
 /** The code is a prefix because some messages end with a command that users copy. */
 export const withCode = (code: CheckCode | undefined, message: string): string =>

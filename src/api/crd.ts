@@ -107,5 +107,5 @@ export interface Definition {
 }
 
 /** The schema of a whole object, including `apiVersion` and `kind`. */
-export const objectOf = <Parts extends z.ZodRawShape>(kind: string, parts: Parts) =>
+export const defineObjectSchema = <Parts extends z.ZodRawShape>(kind: string, parts: Parts) =>
   z.object({ apiVersion: z.string().default(apiVersion), kind: z.string().default(kind), ...parts });

@@ -7,7 +7,7 @@ import {
   conditionsField,
   type Definition,
   int32,
-  objectOf,
+  defineObjectSchema,
   rules,
   timeField,
   tokenField,
@@ -17,7 +17,7 @@ import { boundarySpec } from "./boundary-spec.ts";
 import { objectMetaSchema } from "./k8s.ts";
 import { guarantees } from "../core/resource.ts";
 import { conditionTypes, reconciliationCondition } from "./names.ts";
-import { textMax } from "./text.ts";
+import { maxDisplayTextLength } from "./text.ts";
 
 const leaseSpec = z
   .object({
@@ -113,7 +113,7 @@ const holderStatus = z
     label: z
       .string()
       .optional()
-      .describe(`Display name supplied by the holder: up to ${textMax} characters.`),
+      .describe(`Display name supplied by the holder: up to ${maxDisplayTextLength} characters.`),
     token: tokenField("The holder's token: a decimal string."),
     since: timeField("When the lease was granted: RFC 3339."),
   })
@@ -143,7 +143,7 @@ const transferStatus = z
   .describe("An ownership transfer.");
 
 /** Maximum number of waiters that each replica lists by name. */
-export const waitersNamed = 5;
+export const maxNamedWaiters = 5;
 
 const status = z
   .object({
@@ -173,10 +173,10 @@ const status = z
             count: int32(0, 2_147_483_647).describe("Waiting attempts on this replica."),
             names: z
               .array(z.string())
-              .max(waitersNamed)
+              .max(maxNamedWaiters)
               .optional()
               .meta({
-                description: `Display names of the first waiters, in order: up to ${waitersNamed}.`,
+                description: `Display names of the first waiters, in order: up to ${maxNamedWaiters}.`,
                 "x-kubernetes-list-type": "atomic",
               }),
             queue: z
@@ -190,7 +190,7 @@ const status = z
                   })
                   .describe("One waiter."),
               )
-              .max(waitersNamed)
+              .max(maxNamedWaiters)
               .optional()
               .meta({
                 description:
@@ -269,7 +269,7 @@ export type FencedResourceSpec = z.infer<typeof spec>;
 export type FencedResourceStatus = z.infer<typeof status>;
 export type Transfer = z.infer<typeof transferStatus>;
 
-const fencedResource = objectOf("FencedResource", {
+const fencedResource = defineObjectSchema("FencedResource", {
   metadata: objectMetaSchema.extend({ namespace: z.string() }),
   spec,
   // The status is derived, so an unparsable one is dropped and rebuilt.

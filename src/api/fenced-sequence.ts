@@ -1,6 +1,6 @@
 /** FencedSequence: the upper bound of all tokens issued for one resource. Cluster-scoped, with no owner reference. */
 import { z } from "zod";
-import { atLeast, column, type Definition, objectOf, rules, tokenField } from "./crd.ts";
+import { atLeast, column, type Definition, defineObjectSchema, rules, tokenField } from "./crd.ts";
 import { objectMetaSchema } from "./k8s.ts";
 
 const spec = z
@@ -96,7 +96,7 @@ export const fencedSequenceDefinition: Definition = {
 export type FencedSequenceSpec = z.infer<typeof spec>;
 export type FencedSequenceStatus = z.infer<typeof status>;
 
-const fencedSequence = objectOf("FencedSequence", {
+const fencedSequence = defineObjectSchema("FencedSequence", {
   metadata: objectMetaSchema,
   spec,
   status: status.optional(),

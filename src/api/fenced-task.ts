@@ -1,15 +1,15 @@
 /** FencedTask: resumable work with one current attempt at a time. */
 import { z } from "zod";
-import { checkpointMaxBytes } from "./agent-config.ts";
+import { maxCheckpointBytes } from "./agent-config.ts";
 import { type AttemptLimits, extraAttempts, interruptedExitPolicies } from "../core/task-retry.ts";
-import { attemptOutcomes, attemptsKept, taskStates } from "../core/task.ts";
+import { attemptOutcomes, maxRecordedAttempts, taskStates } from "../core/task.ts";
 import {
   ageColumn,
   column,
   conditionsField,
   type Definition,
   int32,
-  objectOf,
+  defineObjectSchema,
   rules,
   timeField,
   tokenField,
@@ -20,7 +20,7 @@ import { taskConditionTypes } from "./names.ts";
 import { nameText } from "./text.ts";
 
 /** Maximum length of a task name. As with a CronJob, it leaves room for the suffix of Job names. */
-export const taskNameMax = 52;
+export const maxTaskNameLength = 52;
 
 const spec = z
   .object({
@@ -162,17 +162,17 @@ const status = z
         sequence: tokenField("Increases with each checkpoint: a decimal string."),
         value: z
           .string()
-          .describe(`Progress data saved by the application: up to ${checkpointMaxBytes} bytes.`),
+          .describe(`Progress data saved by the application: up to ${maxCheckpointBytes} bytes.`),
         token: tokenField("Token of the attempt that saved the checkpoint: a decimal string."),
       })
       .optional()
       .describe("The latest checkpoint, which is passed to the next attempt."),
     attempts: z
       .array(attemptStatus)
-      .max(attemptsKept)
+      .max(maxRecordedAttempts)
       .default([])
       .meta({
-        description: `The last attempts, newest last: up to ${attemptsKept}.`,
+        description: `The last attempts, newest last: up to ${maxRecordedAttempts}.`,
         "x-kubernetes-list-type": "atomic",
       }),
     decision: z
@@ -221,8 +221,8 @@ export const fencedTaskDefinition: Definition = {
   status,
   rules: [
     {
-      rule: `size(self.metadata.name) <= ${taskNameMax}`,
-      message: `metadata.name: give at most ${taskNameMax} characters, to leave room for the suffix of its Job names`,
+      rule: `size(self.metadata.name) <= ${maxTaskNameLength}`,
+      message: `metadata.name: give at most ${maxTaskNameLength} characters, to leave room for the suffix of its Job names`,
     },
   ],
 };
@@ -240,7 +240,7 @@ export const readLimits = ({
   fromStart: resume === "FromStart",
 });
 
-const fencedTask = objectOf("FencedTask", {
+const fencedTask = defineObjectSchema("FencedTask", {
   metadata: objectMetaSchema.extend({ namespace: z.string() }),
   spec,
   // The status is authoritative: an unparsable one must not be mistaken for a task that never started.

@@ -7,4 +7,4 @@
 export const waitedHeader = "fenceline-waited-ms";
 
 /** The W3C trace ID of an attempt: its UUID without hyphens, so the trace survives an agent restart. */
-export const traceIdOf = (attempt: string): string => attempt.replaceAll("-", "").toLowerCase();
+export const deriveTraceId = (attempt: string): string => attempt.replaceAll("-", "").toLowerCase();

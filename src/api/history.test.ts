@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Transfer } from "./fenced-resource.ts";
-import { type HistoryEntry, historyOf } from "./history.ts";
+import { type HistoryEntry, buildHistory } from "./history.ts";
 
 const entry = (holder: string, more: Partial<HistoryEntry>): HistoryEntry => ({
   holder,
@@ -62,8 +62,8 @@ const rows: [string, Transfer[], HistoryEntry[]][] = [
   ],
 ];
 test.each(rows)("%s", (_, transfers, expected) => {
-  expect(historyOf({ transfers })).toEqual(expected);
-  expect(historyOf({ earlierTransfers: transfers.slice(0, 1), transfers: transfers.slice(1) })).toEqual(
+  expect(buildHistory({ transfers })).toEqual(expected);
+  expect(buildHistory({ earlierTransfers: transfers.slice(0, 1), transfers: transfers.slice(1) })).toEqual(
     expected,
   );
 });

@@ -24,16 +24,16 @@ export type HistoryEntry = z.infer<typeof historyEntry>;
 type Status = Pick<FencedResourceStatus, "transfers" | "earlierTransfers"> | undefined;
 
 /** All transfers in a status, oldest first. There are two lists because version 0.1 rejects more than ten in one. */
-export const transfersOf = (status: Status): Transfer[] => [
+export const listTransfers = (status: Status): Transfer[] => [
   ...(status?.earlierTransfers ?? []),
   ...(status?.transfers ?? []),
 ];
 
 /** One entry for each holder that the status names, oldest first. */
-export const historyOf = (status: Status): HistoryEntry[] => {
+export const buildHistory = (status: Status): HistoryEntry[] => {
   const entries: HistoryEntry[] = [];
   const unseen = { name: null, token: null, from: null, until: null, ended: null, by: null, refused: 0 };
-  for (const { token, from, fromName, to, toName, reason, time, endTime, by, refused } of transfersOf(
+  for (const { token, from, fromName, to, toName, reason, time, endTime, by, refused } of listTransfers(
     status,
   )) {
     if (from !== undefined) {

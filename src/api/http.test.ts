@@ -2,12 +2,12 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import type { Token } from "../core/token.ts";
 import {
-  acquireAnswer,
+  acquireResponse,
   acquireRequest,
   forceReleaseRequest,
   renewalsRequest,
   renewRequest,
-  stateAnswer,
+  stateResponse,
 } from "./http.ts";
 import { parse } from "./text.ts";
 
@@ -140,17 +140,17 @@ describe("responses", () => {
   };
 
   test("round-trips a token as a string without rounding", () => {
-    const wire: unknown = JSON.parse(JSON.stringify(z.encode(acquireAnswer, answer)));
+    const wire: unknown = JSON.parse(JSON.stringify(z.encode(acquireResponse, answer)));
     expect(wire).toMatchObject({ token: "9007199254740993" });
-    expect(acquireAnswer.parse(wire)).toEqual(answer);
+    expect(acquireResponse.parse(wire)).toEqual(answer);
   });
 
   test("ignores fields added by a newer coordinator", () => {
-    expect(acquireAnswer.parse({ ...z.encode(acquireAnswer, answer), more: 1 })).toEqual(answer);
+    expect(acquireResponse.parse({ ...z.encode(acquireResponse, answer), more: 1 })).toEqual(answer);
   });
 
   test("the state includes resource, token, holder, expiry and update time", () => {
-    expect(Object.keys(stateAnswer.shape)).toEqual(
+    expect(Object.keys(stateResponse.shape)).toEqual(
       expect.arrayContaining(["resource", "highestToken", "holder", "leaseExpiry", "updated"]),
     );
   });

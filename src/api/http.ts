@@ -9,14 +9,14 @@ import { z } from "zod";
 import { lossReasons } from "../core/loss.ts";
 import { guarantees } from "../core/resource.ts";
 import { problemSchema } from "./problem.ts";
-import { attemptText, peopleText, resourceText, tokenCodec } from "./text.ts";
+import { attemptText, displayText, resourceText, tokenCodec } from "./text.ts";
 
 /** Maximum time that one acquire request waits. */
-export const waitMaxMs = 30_000;
+export const maxAcquireWaitMs = 30_000;
 /** Maximum number of renewals in one request. */
-const renewalsMax = 64;
+const maxRenewals = 64;
 /** Largest request body, in bytes. */
-export const bodyMaxBytes = 32_768;
+export const maxApiBodyBytes = 32_768;
 
 const wholeNumber = (min: number, max: number) =>
   z
@@ -35,7 +35,7 @@ const ms = z.int().min(0);
 const attempt = attemptText.describe("UUID of this acquisition, chosen by the caller and new for each one.");
 const token = tokenCodec.describe("The token that this attempt was granted: a decimal string.");
 const resource = resourceText.describe("`namespace/name`.");
-const term = {
+const leaseTiming = {
   leaseDurationMs: ms.describe(
     "Lease duration in milliseconds, from when the request was sent. It replaces the previous deadline.",
   ),
@@ -46,23 +46,23 @@ const term = {
 
 export const acquireRequest = request({
   attempt,
-  waitMs: wholeNumber(0, waitMaxMs)
+  waitMs: wholeNumber(0, maxAcquireWaitMs)
     .default(0)
     .describe(
-      `Milliseconds to wait while the resource is busy: 0 … ${waitMaxMs}, default 0. To wait longer, repeat the request with the same attempt. Send the time already waited in the \`Fenceline-Waited-Ms\` header to keep the queue position on any replica.`,
+      `Milliseconds to wait while the resource is busy: 0 … ${maxAcquireWaitMs}, default 0. To wait longer, repeat the request with the same attempt. Send the time already waited in the \`Fenceline-Waited-Ms\` header to keep the queue position on any replica.`,
     ),
-  label: peopleText.optional().describe("Display name of the holder: 1 … 128 printable characters."),
+  label: displayText.optional().describe("Display name of the holder: 1 … 128 printable characters."),
 });
 export type AcquireRequest = z.infer<typeof acquireRequest>;
 
-export const acquireAnswer = z.object({
+export const acquireResponse = z.object({
   resource,
   token: token.describe("The fencing token: higher than every one granted before."),
   attempt: z.string().describe("The attempt UUID from the request."),
   holder: z
     .string()
     .describe("`pod:<uid>/<attempt>` or `user:<hash>/<attempt>`: the Lease's holderIdentity."),
-  ...term,
+  ...leaseTiming,
   configuredDurationMs: ms
     .optional()
     .describe(
@@ -85,58 +85,58 @@ export const acquireAnswer = z.object({
 export const renewRequest = request({ attempt, token });
 export type RenewRequest = z.infer<typeof renewRequest>;
 
-export const renewAnswer = z.object(term);
-export type RenewAnswer = z.infer<typeof renewAnswer>;
+export const renewResponse = z.object(leaseTiming);
+export type RenewResponse = z.infer<typeof renewResponse>;
 
 export const releaseRequest = request({ attempt, token });
 export type ReleaseRequest = z.infer<typeof releaseRequest>;
 
-export const releaseAnswer = z.object({
+export const releaseResponse = z.object({
   released: z
     .boolean()
     .describe("False if this attempt was not the holder. Nothing was changed in that case."),
   reason: z.enum(lossReasons).optional().describe("Why the attempt was not the holder."),
 });
-export type ReleaseAnswer = z.infer<typeof releaseAnswer>;
+export type ReleaseResponse = z.infer<typeof releaseResponse>;
 
 export const forceReleaseRequest = request({
-  reason: peopleText.describe("Reason to record for the forced release: 1 … 128 printable characters."),
+  reason: displayText.describe("Reason to record for the forced release: 1 … 128 printable characters."),
 });
 export type ForceReleaseRequest = z.infer<typeof forceReleaseRequest>;
 
-export const forceReleaseAnswer = z.object({
+export const forceReleaseResponse = z.object({
   released: z.boolean().describe("False if the resource had no holder."),
   holder: z.string().optional().describe("Identity of the removed holder."),
   holderName: z.string().optional().describe("Display name of the removed holder: label, pod or identity."),
   token: token.optional().describe("Token of the removed holder."),
 });
-export type ForceReleaseAnswer = z.infer<typeof forceReleaseAnswer>;
+export type ForceReleaseResponse = z.infer<typeof forceReleaseResponse>;
 
 export const renewalsRequest = request({
   renewals: z
     .array(request({ resource, attempt, token }), { error: "give a list" })
-    .min(1, { error: `give 1 to ${renewalsMax} renewals` })
-    .max(renewalsMax, { error: `give 1 to ${renewalsMax} renewals` })
-    .describe(`1 … ${renewalsMax} renewals.`),
+    .min(1, { error: `give 1 to ${maxRenewals} renewals` })
+    .max(maxRenewals, { error: `give 1 to ${maxRenewals} renewals` })
+    .describe(`1 … ${maxRenewals} renewals.`),
 });
 export type RenewalsRequest = z.infer<typeof renewalsRequest>;
 
-export const renewalsAnswer = z.object({
+export const renewalsResponse = z.object({
   results: z
     .array(
       z.object({
         resource,
         attempt: z.string().describe("The attempt UUID from the request."),
-        renewed: renewAnswer.optional().describe("The new lease timing. Absent if `problem` is set."),
+        renewed: renewResponse.optional().describe("The new lease timing. Absent if `problem` is set."),
         problem: problemSchema.optional().describe("Why the renewal failed."),
       }),
     )
     .describe("One result per renewal, in the same order."),
 });
-export type RenewalsAnswer = z.infer<typeof renewalsAnswer>;
+export type RenewalsResponse = z.infer<typeof renewalsResponse>;
 
 /** The informational state of a resource, returned by the coordinator and printed by `fenceline get -o json`. */
-export const stateAnswer = z.object({
+export const stateResponse = z.object({
   resource: resource.describe("ID of the resource: `namespace/name`."),
   highestToken: z
     .string()
@@ -172,7 +172,7 @@ export const stateAnswer = z.object({
   store: z.string().describe("Token store: `Status` or `PostgreSQL`."),
   boundary: z.string().describe("Type of the boundary."),
 });
-export type StateAnswer = z.infer<typeof stateAnswer>;
+export type StateResponse = z.infer<typeof stateResponse>;
 
 /** API paths. Valid namespaces and names need no URL encoding. */
 export const paths = {

@@ -28,32 +28,34 @@ export const imageRepository = "ghcr.io/fenceline/fenceline";
 export const injectPath = "/v1/admission/pods";
 
 /** The ConfigMap with the coordinator's CA bundle, in each namespace that has FencedResources. */
-export const authorityMap = "fenceline-ca";
-export const authorityKey = "ca.crt";
+export const caConfigMapName = "fenceline-ca";
+export const caBundleKey = "ca.crt";
 
 /** Name of both the MutatingWebhookConfiguration and its only webhook. */
 export const webhookName = `inject.${group}`;
 
 /** Maximum size of an AdmissionReview. */
-export const reviewMaxBytes = 524_288;
+export const maxReviewBytes = 524_288;
 
 /** Formats of numeric annotations, shared with the admission policies. */
-export const shapes = {
+export const annotationPatterns = {
   seconds: /^[1-9]\d{0,5}$/,
   cpu: /^(?:(\d{1,4})m|(\d(?:\.\d{1,3})?))$/,
   memory: /^(\d{1,3})Mi$/,
 } as const;
 
 /** Longest `wait-timeout`, in seconds: a week. */
-export const waitTimeoutMax = 604_800;
+export const maxWaitTimeoutSeconds = 604_800;
 
 export const defaultYieldSeconds = 60;
-export const yieldMessage = `give whole seconds from 1 to ${waitTimeoutMax}, or Never`;
+export const yieldMessage = `give whole seconds from 1 to ${maxWaitTimeoutSeconds}, or Never`;
 
 /** Parses `yield-after`. Returns undefined for an invalid value. */
 export const readYieldSeconds = (text: string): number | undefined => {
   if (text === "Never") return Infinity;
-  return shapes.seconds.test(text) && Number(text) <= waitTimeoutMax ? Number(text) : undefined;
+  return annotationPatterns.seconds.test(text) && Number(text) <= maxWaitTimeoutSeconds
+    ? Number(text)
+    : undefined;
 };
 
 const quantities = z.record(z.string(), z.string()).optional();
@@ -74,14 +76,14 @@ export const agentBounds = { cpu: { least: 10, most: 1000 }, memory: { least: 48
 
 /** Parses a CPU quantity into millicores. Returns undefined if it is invalid or out of bounds. */
 export const readCpu = (text: string): number | undefined => {
-  const [, milli, cores] = shapes.cpu.exec(text) ?? [];
+  const [, milli, cores] = annotationPatterns.cpu.exec(text) ?? [];
   const value = milli === undefined ? Math.round(Number(cores) * 1000) : Number(milli);
   return value >= agentBounds.cpu.least && value <= agentBounds.cpu.most ? value : undefined;
 };
 
 /** Parses a memory quantity into MiB. Returns undefined if it is invalid or out of bounds. */
 export const readMemory = (text: string): number | undefined => {
-  const value = Number(shapes.memory.exec(text)?.[1]);
+  const value = Number(annotationPatterns.memory.exec(text)?.[1]);
   return value >= agentBounds.memory.least && value <= agentBounds.memory.most ? value : undefined;
 };
 
@@ -93,15 +95,15 @@ const isFields = (value: unknown): value is PodFields =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Longer lists are rejected without being traversed. */
-const listMax = 2048;
-const containersMax = 256;
+const maxListLength = 2048;
+const maxContainers = 256;
 
 // Shallow checks: most entries are never read, and a full schema would visit every entry of a hostile pod.
 const fields = z.custom<PodFields>(isFields, { error: "give an object" });
 const objects = z
   .custom<readonly PodFields[]>(
-    (value) => Array.isArray(value) && value.length <= listMax && value.every(isFields),
-    { error: `give a list of at most ${listMax} objects` },
+    (value) => Array.isArray(value) && value.length <= maxListLength && value.every(isFields),
+    { error: `give a list of at most ${maxListLength} objects` },
   )
   .nullish();
 
@@ -120,7 +122,7 @@ export type Container = z.infer<typeof containerSchema>;
 
 const containers = z
   .array(z.unknown())
-  .max(containersMax, { error: `more than ${containersMax} containers` })
+  .max(maxContainers, { error: `more than ${maxContainers} containers` })
   .pipe(z.array(containerSchema));
 
 /** The fields of a new pod that injection reads. */

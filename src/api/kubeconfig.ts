@@ -4,7 +4,7 @@ import { z } from "zod";
 const text = z.string().min(1);
 
 /** Treats null and the empty string as unset. */
-const maybe = z
+const optionalString = z
   .string()
   .nullish()
   .transform((value) => value || undefined);
@@ -19,24 +19,24 @@ const list = <T extends z.ZodType>(entry: T) =>
 const entries = list(z.looseObject({ name: text }));
 
 export const kubeconfigSchema = z.object({
-  "current-context": maybe,
+  "current-context": optionalString,
   clusters: entries,
   users: entries,
   contexts: entries,
 });
 
 export const contextEntrySchema = z.object({
-  context: z.object({ cluster: text, user: maybe, namespace: maybe }),
+  context: z.object({ cluster: text, user: optionalString, namespace: optionalString }),
 });
 
 export const clusterEntrySchema = z.object({
   cluster: z.object({
     server: text,
-    "certificate-authority": maybe,
-    "certificate-authority-data": maybe,
+    "certificate-authority": optionalString,
+    "certificate-authority-data": optionalString,
     "insecure-skip-tls-verify": z.boolean().nullish(),
-    "tls-server-name": maybe,
-    "proxy-url": maybe,
+    "tls-server-name": optionalString,
+    "proxy-url": optionalString,
     "disable-compression": z.boolean().nullish(),
     extensions: list(z.looseObject({ name: text, extension: z.unknown() })),
   }),
@@ -51,7 +51,7 @@ const execSchema = z
     command: text,
     args: list(z.string()),
     env: list(z.object({ name: text, value: z.string().default("") })),
-    installHint: maybe,
+    installHint: optionalString,
     provideClusterInfo: z.boolean().nullish(),
     interactiveMode: z.enum(["Never", "IfAvailable", "Always"]).optional(),
   })
@@ -64,16 +64,16 @@ export type ExecPlugin = z.infer<typeof execSchema>;
 export const userEntrySchema = z.object({
   user: z
     .object({
-      "client-certificate": maybe,
-      "client-certificate-data": maybe,
-      "client-key": maybe,
-      "client-key-data": maybe,
-      token: maybe,
-      tokenFile: maybe,
-      username: maybe,
-      password: maybe,
-      as: maybe,
-      "as-uid": maybe,
+      "client-certificate": optionalString,
+      "client-certificate-data": optionalString,
+      "client-key": optionalString,
+      "client-key-data": optionalString,
+      token: optionalString,
+      tokenFile: optionalString,
+      username: optionalString,
+      password: optionalString,
+      as: optionalString,
+      "as-uid": optionalString,
       "as-groups": list(z.string()),
       "as-user-extra": z.record(z.string(), z.array(z.string())).nullish(),
       exec: execSchema.nullish(),
@@ -94,9 +94,9 @@ export const execCredentialSchema = z.object({
   apiVersion: z.string(),
   kind: z.literal("ExecCredential"),
   status: z.object({
-    token: maybe,
-    clientCertificateData: maybe,
-    clientKeyData: maybe,
+    token: optionalString,
+    clientCertificateData: optionalString,
+    clientKeyData: optionalString,
     expirationTimestamp: z.iso.datetime({ offset: true }).nullish(),
   }),
 });

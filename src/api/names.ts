@@ -68,7 +68,7 @@ const hashDigits = 40;
  * Returns `prefix + name` if it is shorter than `limit`. Otherwise returns exactly `limit` characters ending in a hash.
  * The lengths differ, so truncated and untruncated names cannot collide.
  */
-const fitted = (prefix: string, name: string, limit: number): string => {
+const fitName = (prefix: string, name: string, limit: number): string => {
   if (prefix.length + name.length < limit) return prefix + name;
   const head = name.slice(0, limit - prefix.length - hashDigits - 1);
   // A DNS label must not end in a dot or a dash.
@@ -77,10 +77,10 @@ const fitted = (prefix: string, name: string, limit: number): string => {
 };
 
 /** Name of the Lease of a resource, in the resource's namespace: `fenceline-<name>`, hashed from 243 characters on. */
-export const leaseName = (name: string): string => fitted("fenceline-", name, 253);
+export const leaseName = (name: string): string => fitName("fenceline-", name, 253);
 
 /** Value of {@link resourceLabel}: the resource's name, hashed from 63 characters on. */
-export const resourceLabelValue = (name: string): string => fitted("", name, 63);
+export const resourceLabelValue = (name: string): string => fitName("", name, 63);
 
 /** Name of the cluster-scoped FencedSequence of `namespace/name`. */
 export const sequenceName = (resource: `${string}/${string}`): string => hash(resource);

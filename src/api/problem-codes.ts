@@ -56,7 +56,7 @@ export const problems = {
 export type ProblemCode = keyof typeof problems;
 
 /** Maps the PostgreSQL guard's SQLSTATEs to error codes. */
-export const guardRefusals = {
+export const guardErrorCodes = {
   FNC01: "stale_fencing_token",
   FNC02: "missing_fencing_token",
   FNC03: "unknown_resource",

@@ -10,7 +10,7 @@ const boundaryName = (boundary: FencedResource["spec"]["boundary"]): string => {
   return [boundary.type, ...secrets].join(", ");
 };
 
-const troubleOf = (status: FencedResource["status"]): string | undefined => {
+const findBoundaryError = (status: FencedResource["status"]): string | undefined => {
   const guarded = status?.conditions?.find(({ type }) => type === "BoundaryGuarded");
   return guarded?.status === "False" && !["NoBoundary", "BoundaryOpen"].includes(guarded.reason)
     ? guarded.message
@@ -36,6 +36,6 @@ export const resourceSpec = ({ metadata, spec, status }: FencedResource): Resour
     advance: spec.boundary.advance,
     text: JSON.stringify(spec.boundary),
     name: boundaryName(spec.boundary),
-    trouble: troubleOf(status),
+    trouble: findBoundaryError(status),
   },
 });

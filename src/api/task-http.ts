@@ -1,11 +1,11 @@
 /** Request and response bodies of the task API. The conventions of src/api/http.ts apply. */
 import { z } from "zod";
 import { taskStates } from "../core/task.ts";
-import { checkpointMaxBytes } from "./agent-config.ts";
+import { maxCheckpointBytes } from "./agent-config.ts";
 import { request } from "./http.ts";
-import { attemptText, nameText, peopleText, tokenCodec } from "./text.ts";
+import { attemptText, nameText, displayText, tokenCodec } from "./text.ts";
 
-const under = {
+const attemptFields = {
   attempt: attemptText.describe("The attempt UUID that acquired the resource."),
   token: tokenCodec.describe("The token granted to the attempt: a decimal string."),
 };
@@ -15,17 +15,17 @@ const sequence = z
   .min(1, { error: "give a whole number from 1" })
   .describe("Increases with each checkpoint: a whole number from 1.");
 
-const valueMessage = `give a text of at most ${checkpointMaxBytes} bytes: store larger data elsewhere and save a reference to it`;
+const valueMessage = `give a text of at most ${maxCheckpointBytes} bytes: store larger data elsewhere and save a reference to it`;
 
 const value = z
   .string({ error: valueMessage })
-  .refine((text) => Buffer.byteLength(text) <= checkpointMaxBytes, { error: valueMessage })
-  .describe(`Data that the next attempt needs to resume: up to ${checkpointMaxBytes} bytes.`);
+  .refine((text) => Buffer.byteLength(text) <= maxCheckpointBytes, { error: valueMessage })
+  .describe(`Data that the next attempt needs to resume: up to ${maxCheckpointBytes} bytes.`);
 
 const checkpoint = z.object({ sequence, value }).optional().describe("The latest checkpoint, if any.");
 
 export const beginRequest = request({
-  ...under,
+  ...attemptFields,
   id: nameText
     .optional()
     .describe(
@@ -38,33 +38,33 @@ export const beginRequest = request({
       "Whether work starts immediately. If false, the task is `Leased` until its Job is observed running.",
     ),
 });
-export const beginAnswer = z.object({
+export const beginResponse = z.object({
   id: z.string().describe("ID of this attempt in the task's status."),
   checkpoint,
 });
 
-export const checkpointRequest = request({ ...under, sequence, value });
-export const checkpointAnswer = z.object({
+export const checkpointRequest = request({ ...attemptFields, sequence, value });
+export const checkpointResponse = z.object({
   sequence: sequence.describe("Sequence number of the stored checkpoint."),
 });
 
 const outcomeMessage = "give Succeeded, Failed or Moved";
 
 export const endRequest = request({
-  ...under,
+  ...attemptFields,
   outcome: z
     .enum(["Succeeded", "Failed", "Moved"], { error: outcomeMessage })
     .describe(
       "Outcome of the attempt. `Moved` means interrupted: it is not a failure, and the next attempt resumes the work.",
     ),
-  reason: peopleText
+  reason: displayText
     .optional()
     .describe(
       "The cause, as one word: 1 … 128 printable characters. `Succeeded` with `InterruptedExit` reports exit code 0 after a request to stop, and `spec.onInterruptedExit` decides the outcome.",
     ),
 });
 
-const reason = peopleText.describe("Reason to record: 1 … 128 printable characters.");
+const reason = displayText.describe("Reason to record: 1 … 128 printable characters.");
 
 /** An operator decision. Requires the verb `reconcile` on the task's resource. */
 export const decideRequest = z.discriminatedUnion(
@@ -91,7 +91,7 @@ export const decideRequest = z.discriminatedUnion(
 );
 
 /** The task's state after the request. */
-export const taskAnswer = z.object({
+export const taskResponse = z.object({
   task: z.string().describe("`namespace/name`."),
   resource: z.string().describe("The resource that each attempt holds: `namespace/name`."),
   state: z.enum(taskStates).describe("State of the task."),
@@ -99,6 +99,6 @@ export const taskAnswer = z.object({
   generation: z.string().describe("Token of the current attempt: a decimal string."),
   checkpoint,
 });
-export type TaskStateAnswer = z.infer<typeof taskAnswer>;
+export type TaskStateResponse = z.infer<typeof taskResponse>;
 
 export const taskPath = (namespace: string, name: string) => `/v1/namespaces/${namespace}/tasks/${name}`;

@@ -28,15 +28,15 @@ const uuidMessage = "give a UUID, as in 0f8fad5b-d9cb-469f-a165-70867728950e";
 export const attemptText = z.uuid({ error: uuidMessage }).overwrite((text) => text.toLowerCase());
 
 /** Maximum length of a label or reason, in characters. */
-export const textMax = 128;
+export const maxDisplayTextLength = 128;
 
-const textMessage = `give 1 to ${textMax} printable characters`;
+const textMessage = `give 1 to ${maxDisplayTextLength} printable characters`;
 
 /**
  * A user-supplied label or reason of 1 to 128 characters. Control, format and line break characters are rejected, so it
  * is safe in terminals and logs.
  */
-export const peopleText = z
+export const displayText = z
   .string({ error: textMessage })
   .regex(/^[^\p{C}\p{Zl}\p{Zp}]{1,128}$/u, { error: textMessage });
 
@@ -87,7 +87,7 @@ const fieldOf = (path: readonly PropertyKey[]): string =>
   }, "") || "body";
 
 /** Truncates untrusted text and replaces its control characters, for display. */
-export const shown = (text: string, max = 64): string => {
+export const sanitizeForDisplay = (text: string, max = 64): string => {
   const plain = text.slice(0, max + 1).replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, "?");
   return plain.length <= max ? plain : `${plain.slice(0, max - 1)}…`;
 };
@@ -98,12 +98,12 @@ export const parse = <T>(schema: z.ZodType<T>, value: unknown): Parsed<T> => {
   if (result.success) return { ok: true, value: result.data };
   const issue = result.error.issues[0];
   if (issue?.code === "unrecognized_keys") {
-    const field = shown(fieldOf([...issue.path, issue.keys[0] ?? ""]));
+    const field = sanitizeForDisplay(fieldOf([...issue.path, issue.keys[0] ?? ""]));
     return {
       ok: false,
       refusal: { field, message: `unknown field ${field}: correct its name, or remove it` },
     };
   }
-  const field = shown(fieldOf(issue?.path ?? []));
+  const field = sanitizeForDisplay(fieldOf(issue?.path ?? []));
   return { ok: false, refusal: { field, message: `${field}: ${issue?.message ?? "not valid"}` } };
 };

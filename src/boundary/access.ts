@@ -3,7 +3,7 @@ import type { ResourceSpec } from "../core/resource.ts";
 import type { Boundary } from "./port.ts";
 
 /** Why a boundary is unusable, as reported in the BoundaryGuarded condition. */
-export interface BoundaryTrouble {
+export interface BoundaryFailure {
   reason: ConditionReason<"BoundaryGuarded">;
   message: string;
 }
@@ -18,7 +18,7 @@ export interface BoundaryTrouble {
 export type BoundaryAccess =
   | { kind: "none"; hash: undefined }
   | { kind: "ready"; hash: string; onGrant: boolean; boundary: Boundary }
-  | ({ kind: "unready" } & BoundaryTrouble);
+  | ({ kind: "unready" } & BoundaryFailure);
 
 export type ReadyBoundary = Extract<BoundaryAccess, { kind: "ready" }>;
 

@@ -5,16 +5,16 @@ import type { KubeClient } from "../kube/types.ts";
 import type { Database } from "../postgres/database.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Metrics } from "../runtime/metrics.ts";
-import type { BoundaryTrouble, FindOptions } from "./access.ts";
+import type { BoundaryFailure, FindOptions } from "./access.ts";
 import type { Boundary } from "./port.ts";
 
 /** `through` identifies the credential that reached the boundary, such as a Secret's uid and resourceVersion. */
-export type Reached =
+export type DriverResult =
   | { kind: "reached"; boundary: Boundary; through: string }
-  | ({ kind: "unready" } & BoundaryTrouble);
+  | ({ kind: "unready" } & BoundaryFailure);
 
 /** Connects to the boundary of a resource. A driver may cache connections until the spec changes. */
-export type BoundaryDriver = (resource: ResourceSpec, options: FindOptions) => Promise<Reached>;
+export type BoundaryDriver = (resource: ResourceSpec, options: FindOptions) => Promise<DriverResult>;
 
 export interface DriverDeps {
   client: Pick<KubeClient, "get">;

@@ -19,7 +19,7 @@ export type Advance =
   | { outcome: "unknown"; message: string };
 
 /** Cumulative counts of the operations that a boundary has rejected. */
-export interface Refusals {
+export interface RejectionCounts {
   stale: bigint;
   missing: bigint;
 }
@@ -32,7 +32,7 @@ export type Marks =
       outcome: "ok";
       /** The high-water mark of granted tokens. */
       granted: Token;
-      refused: Refusals;
+      refused: RejectionCounts;
       /** The closing id, set while the boundary is closed. */
       closing: string | undefined;
     }
@@ -53,7 +53,7 @@ export type Verification =
   | { outcome: "open"; message: string }
   | { outcome: "unknown"; message: string };
 
-export type Installed = { outcome: "ok" } | { outcome: "failed"; message: string };
+export type InstallResult = { outcome: "ok" } | { outcome: "failed"; message: string };
 
 /** Side effect counts. `open` covers intended, `sent` (in flight) and `unknown` (needs reconciliation). */
 export interface OpenEffects {
@@ -92,5 +92,5 @@ export interface Boundary {
   /** Age of the last transactional checkpoint in milliseconds. Undefined if there is none. */
   checkpointMs?: (signal?: AbortSignal) => Promise<number | undefined>;
   /** Installs or repairs the guard. Omitted if the user manages the guard. */
-  install?: (signal?: AbortSignal) => Promise<Installed>;
+  install?: (signal?: AbortSignal) => Promise<InstallResult>;
 }

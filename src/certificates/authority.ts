@@ -6,13 +6,20 @@ import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import {
-  belongTogether,
+  isMatchingPair,
   issueAuthority,
   type Pair,
   readCertificate,
   signServing,
 } from "../runtime/tls/x509.ts";
-import { bundleOf, type Keys, type Lives, nextStep, type RotationStep, validity } from "./rotation.ts";
+import {
+  mergeBundle,
+  type Keys,
+  type CertificateLifetimes,
+  nextStep,
+  type RotationStep,
+  validity,
+} from "./rotation.ts";
 
 export interface Authority {
   /**
@@ -40,7 +47,7 @@ const encode = (text: string): string => Buffer.from(text).toString("base64");
 const readKeys = (secret: SecretObject | undefined): Keys => {
   const pair = ([cert, key]: readonly [string, string]): Pair | undefined => {
     const read = { cert: decode(secret?.data?.[cert]), key: decode(secret?.data?.[key]) };
-    return belongTogether(read) ? read : undefined;
+    return isMatchingPair(read) ? read : undefined;
   };
   return {
     serving: pair(fields.serving),
@@ -50,7 +57,7 @@ const readKeys = (secret: SecretObject | undefined): Keys => {
   };
 };
 
-const dataOf = (keys: Keys): Record<string, string> => {
+const toSecretData = (keys: Keys): Record<string, string> => {
   const data: Record<string, string> = { [bundleField]: encode(keys.trusted) };
   for (const part of ["serving", "authority", "next"] as const) {
     const [cert, key] = fields[part];
@@ -68,7 +75,7 @@ export const makeAuthority = (deps: {
   ref: Ref;
   /** DNS names and addresses of the serving certificate. */
   names: readonly string[];
-  lives: Lives;
+  lives: CertificateLifetimes;
   clock: Clock;
   log: Logger;
   onRestored: (secret: SecretObject) => void;
@@ -117,7 +124,7 @@ export const makeAuthority = (deps: {
     const draft: Draft<SecretObject> = {
       ...(found ?? { metadata: { name: ref.name, namespace: ref.namespace } }),
       type: found?.type ?? "kubernetes.io/tls",
-      data: dataOf(keys),
+      data: toSecretData(keys),
     };
     const result = await (found === undefined
       ? client.create(secretKind, draft, signal)
@@ -159,11 +166,11 @@ export const makeAuthority = (deps: {
       for (let failures = 0; failures < 5; ) {
         const found = await readOrRestore(signal);
         const keys = readKeys(found);
-        const spreadAll = spread !== undefined && spread === keys.trusted;
-        const step = nextStep(keys, clock.wall(), { lives, names, spread: spreadAll });
+        const isPublished = spread !== undefined && spread === keys.trusted;
+        const step = nextStep(keys, clock.wall(), { lives, names, spread: isPublished });
         if (step.step === "nothing") return keys.trusted;
         const changed = await perform(keys, step);
-        const trusted = bundleOf(changed.trusted, [changed.authority, changed.next], clock.wall());
+        const trusted = mergeBundle(changed.trusted, [changed.authority, changed.next], clock.wall());
         if (await write(found, { ...changed, trusted }, signal))
           log.info({ secret: `${ref.namespace}/${ref.name}`, step: step.step }, "certificates changed");
         else {

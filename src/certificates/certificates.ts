@@ -1,7 +1,7 @@
 /** Maintains the managed CA, or follows an external one, and publishes the CA bundle. */
 import type { ControllerConfig } from "../api/config.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
-import { authorityKey, authorityMap, webhookName } from "../api/injection.ts";
+import { caBundleKey, caConfigMapName, webhookName } from "../api/injection.ts";
 import { leaderLease } from "../api/names.ts";
 import type { EventRecorder } from "../kube/events.ts";
 import { configMapKind, leaseKind, secretKind } from "../kube/kinds.ts";
@@ -12,7 +12,7 @@ import { type CertificateSource, certificateFiles } from "../runtime/tls/certifi
 import type { QueueOptions } from "../kube/work-queue.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { makeAuthority } from "./authority.ts";
-import { checkMs } from "./rotation.ts";
+import { rotationCheckIntervalMs } from "./rotation.ts";
 import { makeTrust, type Trust } from "./trust.ts";
 import { messageOf } from "../core/message.ts";
 
@@ -43,7 +43,7 @@ const certificateSecret = (
   pollMs,
   async read() {
     const found = await client.get(secretKind, ref);
-    const half = (key: string) => {
+    const readKey = (key: string) => {
       const text = found.outcome === "found" ? found.object.data?.[key] : undefined;
       if (text === undefined)
         throw new Error(
@@ -51,7 +51,7 @@ const certificateSecret = (
         );
       return Buffer.from(text, "base64");
     };
-    return { cert: half("tls.crt"), key: half("tls.key") };
+    return { cert: readKey("tls.crt"), key: readKey("tls.key") };
   },
 });
 
@@ -87,20 +87,20 @@ export const makeCertificates = (
               note: "recreated the deleted Secret with the same keys; to replace the CA, remove its authority.key instead",
             }),
         });
-  const pollMs = managed === undefined ? 60_000 : checkMs(managed);
+  const pollMs = managed === undefined ? 60_000 : rotationCheckIntervalMs(managed);
   let trust: Trust | undefined;
 
   /** Reads the CA bundle, if any, from an externally managed Secret. */
-  const foreign = async (signal: AbortSignal): Promise<string | undefined> => {
+  const readExternalBundle = async (signal: AbortSignal): Promise<string | undefined> => {
     const found = await client.get(secretKind, ref, signal);
     const text = found.outcome === "found" ? found.object.data?.["ca.crt"] : undefined;
     return text === undefined || text === "" ? undefined : Buffer.from(text, "base64").toString();
   };
 
   /** Namespaces passed to `changed` since the process started. */
-  const heard = new Set<string>();
+  const requestedNamespaces = new Set<string>();
   const namespaces = (): Set<string> =>
-    new Set([...heard, ...resources.list().map(({ metadata }) => metadata.namespace ?? "")]);
+    new Set([...requestedNamespaces, ...resources.list().map(({ metadata }) => metadata.namespace ?? "")]);
 
   /** Repeats `step` until `signal` is aborted, and logs a recurring failure once. */
   const repeat = async (
@@ -132,9 +132,9 @@ export const makeCertificates = (
         log,
         namespace,
         kind: configMapKind,
-        fieldSelector: `metadata.name=${authorityMap}`,
+        fieldSelector: `metadata.name=${caConfigMapName}`,
         onChange: ({ type, object: { metadata, data } }) =>
-          published.observed(metadata.namespace ?? "", type === "deleted" ? undefined : data?.[authorityKey]),
+          published.observed(metadata.namespace ?? "", type === "deleted" ? undefined : data?.[caBundleKey]),
       }),
     );
 
@@ -157,7 +157,7 @@ export const makeCertificates = (
       if (authority !== undefined) await repeat(repairIntervalMs, signal, () => authority.preserve(signal));
     },
     changed(namespace) {
-      heard.add(namespace);
+      requestedNamespaces.add(namespace);
       trust?.changed(namespace);
     },
     async run(signal) {
@@ -165,7 +165,7 @@ export const makeCertificates = (
       const webhook = managed === undefined ? undefined : webhookName;
       const published = makeTrust({ ...deps, webhook, namespaces });
       trust = published;
-      let spread: string | undefined;
+      let publishedBundle: string | undefined;
       let bundle: string | undefined;
       let rotateAt = Number.NEGATIVE_INFINITY;
       await Promise.all([
@@ -173,10 +173,11 @@ export const makeCertificates = (
         repeat(Math.min(pollMs, repairIntervalMs), signal, async () => {
           const now = clock.mono();
           if (now >= rotateAt) {
-            bundle = await (authority?.rotate(spread, signal) ?? foreign(signal));
+            bundle = await (authority?.rotate(publishedBundle, signal) ?? readExternalBundle(signal));
             rotateAt = now + pollMs;
           }
-          if (bundle !== undefined) spread = (await published.publish(bundle, signal)) ? bundle : undefined;
+          if (bundle !== undefined)
+            publishedBundle = (await published.publish(bundle, signal)) ? bundle : undefined;
         }),
       ]);
       trust = undefined;

@@ -5,14 +5,14 @@ import type { AddressInfo } from "node:net";
 import { beforeAll, describe, expect, test } from "vitest";
 import { type WallTime, wallTime } from "../core/time.ts";
 import {
-  belongTogether,
+  isMatchingPair,
   issueAuthority,
   type Pair,
   readCertificate,
   signServing,
   splitBundle,
 } from "../runtime/tls/x509.ts";
-import { backdateSeconds, bundleOf, type Keys, nextStep, validity } from "./rotation.ts";
+import { backdateSeconds, mergeBundle, type Keys, nextStep, validity } from "./rotation.ts";
 
 const lives = { servingSeconds: 9000, authoritySeconds: 36_000 };
 const names = ["fenceline.fenceline-system.svc", "127.0.0.1", "::1"];
@@ -35,7 +35,7 @@ beforeAll(async () => {
 
 const step = (changed: Partial<Keys>, seconds: number, { spread = false, named = names } = {}) => {
   const all = { ...keys, ...changed };
-  const trusted = changed.trusted ?? bundleOf("", [all.authority, all.next], at(seconds));
+  const trusted = changed.trusted ?? mergeBundle("", [all.authority, all.next], at(seconds));
   return nextStep({ ...all, trusted }, at(seconds), { lives, names: named, spread }).step;
 };
 
@@ -77,12 +77,15 @@ describe("certificate rotation", () => {
     const later = { authority: second, serving, trusted: first.cert + second.cert };
     expect(step(later, 35_699)).toBe("nothing");
     expect(step(later, 36_001)).toBe("retire");
-    expect(bundleOf(later.trusted, [second], at(36_001))).toBe(second.cert);
+    expect(mergeBundle(later.trusted, [second], at(36_001))).toBe(second.cert);
   });
 });
 
 test("deduplicates CAs in a bundle", () => {
-  expect(splitBundle(bundleOf(first.cert, [first, second], at(24_001)))).toEqual([first.cert, second.cert]);
+  expect(splitBundle(mergeBundle(first.cert, [first, second], at(24_001)))).toEqual([
+    first.cert,
+    second.cert,
+  ]);
 });
 
 describe("certificates", () => {
@@ -98,9 +101,9 @@ describe("certificates", () => {
   });
 
   test("match only their own private key", () => {
-    expect(belongTogether(first)).toBe(true);
-    expect(belongTogether({ cert: first.cert, key: second.key })).toBe(false);
-    expect(belongTogether({ cert: first.cert, key: "damaged" })).toBe(false);
+    expect(isMatchingPair(first)).toBe(true);
+    expect(isMatchingPair({ cert: first.cert, key: second.key })).toBe(false);
+    expect(isMatchingPair({ cert: first.cert, key: "damaged" })).toBe(false);
   });
 
   test("are accepted from either CA by a client that trusts both", async () => {

@@ -14,7 +14,7 @@ import { type WallTime, wallTime } from "../core/time.ts";
 import { type Certificate, type Pair, readCertificate, splitBundle } from "../runtime/tls/x509.ts";
 
 /** Certificate lifetimes. */
-export interface Lives {
+export interface CertificateLifetimes {
   servingSeconds: number;
   authoritySeconds: number;
 }
@@ -45,18 +45,21 @@ const seconds = (time: WallTime, more: number): WallTime =>
   wallTime(time + BigInt(Math.round(more * 1_000_000)));
 
 /** Allowance for clients whose clocks are behind. */
-export const backdateSeconds = (life: number): number => Math.floor(Math.min(300, life / 20));
+export const backdateSeconds = (lifetimeSeconds: number): number =>
+  Math.floor(Math.min(300, lifetimeSeconds / 20));
 
 /** How long a new CA is trusted before it signs. Must exceed the time kubelets need to update every pod. */
-const announceSeconds = ({ authoritySeconds }: Lives): number => Math.min(86_400, authoritySeconds / 12);
+const announceSeconds = ({ authoritySeconds }: CertificateLifetimes): number =>
+  Math.min(86_400, authoritySeconds / 12);
 
 const twoThirds = ({ from, until }: Certificate): WallTime => wallTime(from + ((until - from) * 2n) / 3n);
 
 /** Interval between rotation checks. */
-export const checkMs = ({ servingSeconds }: Lives): number => Math.min(60_000, servingSeconds * 50);
+export const rotationCheckIntervalMs = ({ servingSeconds }: CertificateLifetimes): number =>
+  Math.min(60_000, servingSeconds * 50);
 
 /** Adds CAs to the bundle and removes expired ones. */
-export const bundleOf = (trusted: string, more: readonly (Pair | undefined)[], now: WallTime): string => {
+export const mergeBundle = (trusted: string, more: readonly (Pair | undefined)[], now: WallTime): string => {
   const all = [
     ...splitBundle(trusted),
     ...more.flatMap((pair) => (pair === undefined ? [] : splitBundle(pair.cert))),
@@ -65,9 +68,9 @@ export const bundleOf = (trusted: string, more: readonly (Pair | undefined)[], n
 };
 
 /** A validity period of the given number of seconds, backdated from `now`. */
-export const validity = (now: WallTime, life: number): { from: WallTime; until: WallTime } => {
-  const from = seconds(now, -backdateSeconds(life));
-  return { from, until: seconds(from, life) };
+export const validity = (now: WallTime, lifetimeSeconds: number): { from: WallTime; until: WallTime } => {
+  const from = seconds(now, -backdateSeconds(lifetimeSeconds));
+  return { from, until: seconds(from, lifetimeSeconds) };
 };
 
 /**
@@ -77,28 +80,28 @@ export const validity = (now: WallTime, life: number): { from: WallTime; until: 
 export const nextStep = (
   keys: Keys,
   now: WallTime,
-  { lives, names, spread }: { lives: Lives; names: readonly string[]; spread: boolean },
+  { lives, names, spread }: { lives: CertificateLifetimes; names: readonly string[]; spread: boolean },
 ): RotationStep => {
   const { authority, next, serving } = keys;
   const signing = authority && readCertificate(authority.cert);
-  const coming = next && readCertificate(next.cert);
+  const nextCertificate = next && readCertificate(next.cert);
   const expired = signing === undefined || signing.until <= now;
-  if (next !== undefined && coming !== undefined && coming.until > now) {
-    const trustedSince = seconds(coming.from, backdateSeconds(lives.authoritySeconds));
+  if (next !== undefined && nextCertificate !== undefined && nextCertificate.until > now) {
+    const trustedSince = seconds(nextCertificate.from, backdateSeconds(lives.authoritySeconds));
     const maySign = spread && now >= seconds(trustedSince, announceSeconds(lives));
     if (expired || maySign) return { step: "promote", authority: next };
   }
   if (authority === undefined || expired) return { step: "found" };
-  if (coming === undefined && now >= twoThirds(signing)) return { step: "announce" };
-  const shown = serving && readCertificate(serving.cert);
+  if (nextCertificate === undefined && now >= twoThirds(signing)) return { step: "announce" };
+  const servingCertificate = serving && readCertificate(serving.cert);
   if (
-    shown === undefined ||
-    now >= twoThirds(shown) ||
-    !shown.signedBy(authority.cert) ||
-    !names.every((name) => shown.isFor(name))
+    servingCertificate === undefined ||
+    now >= twoThirds(servingCertificate) ||
+    !servingCertificate.signedBy(authority.cert) ||
+    !names.every((name) => servingCertificate.isFor(name))
   )
     return { step: "sign", authority };
-  return bundleOf(keys.trusted, [authority, next], now) === keys.trusted
+  return mergeBundle(keys.trusted, [authority, next], now) === keys.trusted
     ? { step: "nothing" }
     : { step: "retire" };
 };

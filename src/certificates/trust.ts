@@ -1,5 +1,5 @@
 /** Publishes the CA bundle to the webhook configuration and to each namespace with FencedResources. */
-import { authorityKey, authorityMap } from "../api/injection.ts";
+import { caBundleKey, caConfigMapName } from "../api/injection.ts";
 import { configMapKind, webhookConfigurationKind } from "../kube/kinds.ts";
 import { makeQueue, type QueueOptions } from "../kube/work-queue.ts";
 import type { KubeClient, WriteResult } from "../kube/types.ts";
@@ -16,7 +16,7 @@ export interface Trust {
 }
 
 /** Resync interval, in case the watch is not permitted. */
-const againMs = 600_000;
+const resyncIntervalMs = 600_000;
 
 export const makeTrust = (
   deps: RuntimeDeps & {
@@ -31,25 +31,25 @@ export const makeTrust = (
   const { client, webhook, namespaces, clock, random, log } = deps;
   let bundle: string | undefined;
   const written = new Map<string, string>();
-  let complaint: string | undefined;
+  let lastError: string | undefined;
 
   /** Throws for retryable failures. A rejection is final: the namespace is terminating or access is denied. */
-  const settled = (result: WriteResult<unknown>, what: string): void => {
+  const checkWrite = (result: WriteResult<unknown>, what: string): void => {
     if (result.outcome === "ok" || result.outcome === "gone") return;
     if (result.outcome !== "refused") throw new Error(result.message);
     log.warn({ what, error: result.message }, "cannot publish the CA bundle");
   };
 
   const writeMap = async (namespace: string, wanted: string, signal: AbortSignal): Promise<void> => {
-    const ref = { namespace, name: authorityMap };
-    const data = { [authorityKey]: wanted };
+    const ref = { namespace, name: caConfigMapName };
+    const data = { [caBundleKey]: wanted };
     const found = await client.get(configMapKind, ref, signal);
-    if (found.outcome === "found" && found.object.data?.[authorityKey] === wanted) return;
-    settled(
+    if (found.outcome === "found" && found.object.data?.[caBundleKey] === wanted) return;
+    checkWrite(
       found.outcome === "found"
         ? await client.patch(configMapKind, ref, { data }, signal)
         : await client.create(configMapKind, { metadata: ref, data }, signal),
-      `ConfigMap ${namespace}/${authorityMap}`,
+      `ConfigMap ${namespace}/${caConfigMapName}`,
     );
   };
 
@@ -64,7 +64,7 @@ export const makeTrust = (
       }
       await writeMap(namespace, wanted, signal);
       written.set(namespace, wanted);
-      return { requeueAfterMs: againMs };
+      return { requeueAfterMs: resyncIntervalMs };
     },
     concurrency: 4,
     clock,
@@ -82,9 +82,9 @@ export const makeTrust = (
     const draft = { ...found.object, webhooks: changed };
     const result = await client.update(webhookConfigurationKind, draft, signal);
     if (result.outcome === "ok") return true;
-    if (complaint !== result.message)
+    if (lastError !== result.message)
       log.warn({ webhook: name, error: result.message }, "cannot update caBundle");
-    complaint = result.message;
+    lastError = result.message;
     return false;
   };
 

@@ -5,14 +5,14 @@
  * response status shows whether the checkpoint was stored.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { checkpointMaxBytes } from "../api/agent-config.ts";
+import { maxCheckpointBytes } from "../api/agent-config.ts";
 import { interruptedExit } from "../core/task-retry.ts";
 import type { Token } from "../core/token.ts";
-import { answerMs, releaseMs, settleMs } from "../holder/backoff.ts";
+import { acquireResponseMs, releaseMs, transientRetryMs } from "../holder/backoff.ts";
 import { makeCheckpointWriter } from "../holder/checkpoints.ts";
 import type { Reply } from "../holder/client.ts";
 import type { HolderAttempt } from "../holder/holder.ts";
-import { insist, type TaskClient, type Unanswered } from "../holder/task-client.ts";
+import { retryTransient, type TaskClient, type FailedReply } from "../holder/task-client.ts";
 import { readBody, servePlain } from "../runtime/http/plain-server.ts";
 import type { CliDeps } from "./deps.ts";
 import { exitCode, type FailureKind, signalCode } from "./errors.ts";
@@ -42,15 +42,15 @@ const interrupted = (["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"] as const).map(si
 
 const stopSignals = ["SIGTERM", "SIGINT"] as const;
 
-const textOf = (reply: Unanswered): string =>
+const describeReply = (reply: FailedReply): string =>
   reply.kind === "refused" ? `${reply.problem.detail} (${reply.problem.code})` : reply.message;
 
-const failureOf = (reply: Unanswered): FailureKind => {
+const classifyReply = (reply: FailedReply): FailureKind => {
   if (reply.kind === "silent" || reply.problem.retryAfterMs !== undefined) return "unreachable";
   return ["lost", "stale_fencing_token"].includes(reply.problem.code) ? "lost" : "failed";
 };
 
-const answer = (response: ServerResponse, status: number, text = ""): void => {
+const respond = (response: ServerResponse, status: number, text = ""): void => {
   response.writeHead(status, { "content-type": "text/plain" }).end(text);
 };
 
@@ -58,32 +58,37 @@ const answer = (response: ServerResponse, status: number, text = ""): void => {
 export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | FailureKind | "skipped"> => {
   const { task, tasks, holding, token, say, clock, random, process } = deps;
   const { lost } = holding;
-  const under = { attempt: holding.attempt, token };
-  const begun = await insist(
+  const attemptRef = { attempt: holding.attempt, token };
+  const begun = await retryTransient(
     deps,
-    settleMs,
-    () => tasks.begin(task, { ...under, working: true }, answerMs),
+    transientRetryMs,
+    () => tasks.begin(task, { ...attemptRef, working: true }, acquireResponseMs),
     lost,
   );
   if (begun.kind !== "ok") {
     const current = deps.skipSucceeded
-      ? await insist(deps, settleMs, () => tasks.read(task, answerMs))
+      ? await retryTransient(deps, transientRetryMs, () => tasks.read(task, acquireResponseMs))
       : undefined;
     if (current?.kind === "ok" && current.value.state === "Succeeded") {
       say("the task has already succeeded: skipping the command");
       return "skipped";
     }
-    say(`cannot begin a task attempt: ${textOf(begun)}`);
-    return failureOf(begun);
+    say(`cannot begin a task attempt: ${describeReply(begun)}`);
+    return classifyReply(begun);
   }
   const { checkpoint } = begun.value;
   let sequence = checkpoint?.sequence ?? 0;
   const write = async (value: string): Promise<Reply<unknown>> => {
     // Never reuse a sequence number: a write with an unknown outcome may have been stored.
     sequence += 1;
-    const body = { ...under, sequence, value };
-    const kept = await insist(deps, settleMs, () => tasks.checkpoint(task, body, answerMs), lost);
-    if (kept.kind !== "ok") say(`checkpoint rejected: ${textOf(kept)}`);
+    const body = { ...attemptRef, sequence, value };
+    const kept = await retryTransient(
+      deps,
+      transientRetryMs,
+      () => tasks.checkpoint(task, body, acquireResponseMs),
+      lost,
+    );
+    if (kept.kind !== "ok") say(`checkpoint rejected: ${describeReply(kept)}`);
     return kept;
   };
 
@@ -93,39 +98,43 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
   const path = `/${random.uuid()}`;
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     if (request.url !== path || request.method !== "POST")
-      return answer(response, 404, "not found: POST the checkpoint to FENCELINE_CHECKPOINT_URL\n");
-    const value = await readBody(request, checkpointMaxBytes);
-    if (value === undefined || Buffer.byteLength(value) > checkpointMaxBytes)
-      return answer(response, 413, `the checkpoint is too large: the limit is ${checkpointMaxBytes} bytes\n`);
+      return respond(response, 404, "not found: POST the checkpoint to FENCELINE_CHECKPOINT_URL\n");
+    const value = await readBody(request, maxCheckpointBytes);
+    if (value === undefined || Buffer.byteLength(value) > maxCheckpointBytes)
+      return respond(
+        response,
+        413,
+        `the checkpoint is too large: the limit is ${maxCheckpointBytes} bytes\n`,
+      );
     // An empty body usually comes from an unset shell variable and would overwrite the stored checkpoint.
-    if (value === "") return answer(response, 400, "the checkpoint is empty: send it as the request body\n");
+    if (value === "") return respond(response, 400, "the checkpoint is empty: send it as the request body\n");
     // The next attempt receives the checkpoint in an environment variable, which cannot contain NUL.
     if (value.includes("\0"))
-      return answer(response, 400, "the checkpoint contains a NUL byte: encode it as base64\n");
+      return respond(response, 400, "the checkpoint contains a NUL byte: encode it as base64\n");
     // U+FFFD replaces invalid UTF-8, so the next attempt would receive different bytes than were posted.
     if (value.includes("\uFFFD"))
-      return answer(response, 400, "the checkpoint is not valid UTF-8: encode it as base64\n");
+      return respond(response, 400, "the checkpoint is not valid UTF-8: encode it as base64\n");
     const kept = await checkpoints.keep(value);
-    if (kept.kind === "ok") answer(response, 204);
-    else answer(response, failureOf(kept) === "unreachable" ? 503 : 409, `${textOf(kept)}\n`);
+    if (kept.kind === "ok") respond(response, 204);
+    else respond(response, classifyReply(kept) === "unreachable" ? 503 : 409, `${describeReply(kept)}\n`);
   };
   const server = await servePlain({ local: true, port: 0, connections: 128 }, (request, response) => {
     void handle(request, response);
   });
 
   /** Retries while the lease is held. Releasing it with the outcome unreported would make the work run again. */
-  const untilTold = async <T>(ask: () => Promise<Reply<T>>): Promise<Reply<T>> => {
+  const retryWhileHeld = async <T>(ask: () => Promise<Reply<T>>): Promise<Reply<T>> => {
     const interrupted = new AbortController();
     const stop = (): void => interrupted.abort();
     for (const signal of stopSignals) process.on(signal, stop);
     try {
-      let told = false;
-      const onPause = (reply: Unanswered): void => {
-        if (!told) say(`cannot report the outcome to the task: ${textOf(reply)}: retrying`);
-        told = true;
+      let warned = false;
+      const onPause = (reply: FailedReply): void => {
+        if (!warned) say(`cannot report the outcome to the task: ${describeReply(reply)}: retrying`);
+        warned = true;
       };
       const until = AbortSignal.any([lost, interrupted.signal]);
-      return await insist({ ...deps, onPause }, Infinity, ask, until);
+      return await retryTransient({ ...deps, onPause }, Infinity, ask, until);
     } finally {
       for (const signal of stopSignals) process.off(signal, stop);
     }
@@ -156,15 +165,16 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
         : how === 0
           ? ({ outcome: "Succeeded", ...(wasInterrupted && { reason: interruptedExit }) } as const)
           : ({ outcome: "Failed", reason: "ExitCode" } as const);
-      const ask = () => tasks.end(task, { ...under, ...end }, lost.aborted ? releaseMs : answerMs);
-      const ended = await untilTold(ask);
+      const ask = () =>
+        tasks.end(task, { ...attemptRef, ...end }, lost.aborted ? releaseMs : acquireResponseMs);
+      const ended = await retryWhileHeld(ask);
       if (how === "lost") {
         say("the task did not accept this outcome");
         return exitCode("lost", true);
       }
       if (ended.kind !== "ok") {
-        say(`the task did not accept this outcome: ${textOf(ended)}`);
-        return exitCode(lost.aborted ? "lost" : failureOf(ended), true);
+        say(`the task did not accept this outcome: ${describeReply(ended)}`);
+        return exitCode(lost.aborted ? "lost" : classifyReply(ended), true);
       }
       const { state, reason } = ended.value;
       if (how !== 0 || state === "Succeeded") return how;

@@ -10,7 +10,7 @@ import type { KubeClient, Transport } from "../kube/types.ts";
 import type { DevServer } from "../runtime/dev-server.ts";
 import type { CliDeps } from "./deps.ts";
 import { CliError } from "./errors.ts";
-import { notDev, orStartDev, useDev } from "./local.ts";
+import { warnDevIgnored, startDevHint, useDev } from "./local.ts";
 
 /** Flags shared by all commands that access a cluster. */
 export interface ClusterFlags {
@@ -35,19 +35,19 @@ export interface ClusterConnection {
 
 type ClusterDeps = Pick<CliDeps, "env" | "clock" | "stderr">;
 
-const sourceOf = (
+const selectKubeSource = (
   { kubeconfig, context }: ClusterFlags,
   deps: ClusterDeps,
-  otherwise: string,
+  alternativeHint: string,
 ): KubeSource & { dev?: DevServer } => {
   const { env } = deps;
   if (kubeconfig !== undefined) return { from: "file", path: kubeconfig, context, env };
   const named = (env["KUBECONFIG"] ?? "").split(delimiter).filter((path) => path !== "");
   if (named.length > 0) {
-    notDev(deps, "KUBECONFIG");
-    const there = named.filter((path) => existsSync(path));
+    warnDevIgnored(deps, "KUBECONFIG");
+    const existing = named.filter((path) => existsSync(path));
     // Missing files are ignored. If all are missing, the first is kept so that the error names it.
-    return { from: "file", path: there.length > 0 ? there : named.slice(0, 1), context, env };
+    return { from: "file", path: existing.length > 0 ? existing : named.slice(0, 1), context, env };
   }
   const dev = useDev(deps, [context], "--kubeconfig");
   if (dev !== undefined) return { from: "file", path: dev.kubeconfig, dev };
@@ -57,7 +57,7 @@ const sourceOf = (
   if (host && port) return { from: "cluster", host, port };
   throw new CliError(
     "usage",
-    `no cluster: ${home} does not exist; set --kubeconfig${otherwise}${orStartDev(env)}`,
+    `no cluster: ${home} does not exist; set --kubeconfig${alternativeHint}${startDevHint(env)}`,
   );
 };
 
@@ -72,10 +72,10 @@ const withDevCredentials = (access: Access, { tokenFile, caFile }: DevServer): A
   return { ...access, credentials: { ...access.credentials, current: async () => credential } };
 };
 
-/** @param otherwise Appended to the "no cluster" error to suggest an alternative. */
-export const connect = (flags: ClusterFlags, deps: ClusterDeps, otherwise = ""): ClusterConnection => {
+/** @param alternativeHint Appended to the "no cluster" error to suggest an alternative. */
+export const connect = (flags: ClusterFlags, deps: ClusterDeps, alternativeHint = ""): ClusterConnection => {
   const { clock } = deps;
-  const { dev, ...source } = sourceOf(flags, deps, otherwise);
+  const { dev, ...source } = selectKubeSource(flags, deps, alternativeHint);
   const local = dev !== undefined;
   const loaded = loadKubeConfig(source, clock);
   const access = local ? withDevCredentials(loaded, dev) : loaded;

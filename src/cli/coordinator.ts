@@ -1,7 +1,7 @@
 /** Connects and authenticates a command to the coordinator. */
 import { readFileSync, statSync } from "node:fs";
 import { audience, gatewayService, systemService } from "../api/names.ts";
-import { peopleText } from "../api/text.ts";
+import { displayText } from "../api/text.ts";
 import { tokenRequest, tokenRequestPath } from "../api/token-request.ts";
 import { after, type MonoTime } from "../core/time.ts";
 import { type CoordinatorClient, makeCoordinatorClient, type Reply } from "../holder/client.ts";
@@ -31,30 +31,30 @@ export interface CoordinatorAccess {
   client: CoordinatorClient;
   http: HttpClient;
   tasks: TaskClient;
-  /** Set if {@link ReachOptions.gateway} is. */
+  /** Set if {@link CoordinatorConnectOptions.gateway} is. */
   gateway: Connector | undefined;
   close(): Promise<void>;
 }
 
 /** Validates `--reason`, which every operator decision requires. */
 export const checkedReason = (reason: string | undefined): string => {
-  if (reason !== undefined && peopleText.safeParse(reason).success) return reason;
+  if (reason !== undefined && displayText.safeParse(reason).success) return reason;
   throw new CliError("usage", "--reason is required for the audit record: use 1 to 128 printable characters");
 };
 
 /**
  * Returns the value of a successful reply.
  * @param what The object to name in errors.
- * @param look A command that shows whether a request without a response took effect.
+ * @param checkCommand A command that shows whether a request without a response took effect.
  * @throws CliError if the request was rejected or got no response.
  */
-export const valueOf = <T>(reply: Reply<T>, what: string, look: string): T => {
+export const unwrapReply = <T>(reply: Reply<T>, what: string, checkCommand: string): T => {
   if (reply.kind === "ok") return reply.value;
   if (reply.kind === "refused")
     throw new CliError("failed", `${what}: rejected (${reply.problem.code}): ${reply.problem.detail}`);
   throw new CliError(
     "unreachable",
-    `${what}: the coordinator did not respond: ${reply.message}; check the current state with ${look}`,
+    `${what}: the coordinator did not respond: ${reply.message}; check the current state with ${checkCommand}`,
   );
 };
 
@@ -65,7 +65,7 @@ const tokenSeconds = 3600;
  * Reads a flag's file early, so that an unreadable one is reported first. Returns undefined for a pipe, which can be
  * read only once and is left for its consumer.
  */
-const readable = (flag: string, path: string): string | undefined => {
+const readFlagFile = (flag: string, path: string): string | undefined => {
   let text: string;
   try {
     if (statSync(path).isFIFO()) return undefined;
@@ -96,7 +96,7 @@ export const makeTokens = (client: KubeClient, account: string, clock: Clock): (
   let current: { token: string; until: MonoTime } | undefined;
   return async (): Promise<string> => {
     if (current !== undefined && clock.mono() < current.until) return current.token;
-    const asked = clock.mono();
+    const requestedAt = clock.mono();
     const answer = tokenRequest.parse(
       await client.post(tokenRequestPath(namespace, name), {
         apiVersion: "authentication.k8s.io/v1",
@@ -105,13 +105,13 @@ export const makeTokens = (client: KubeClient, account: string, clock: Clock): (
       }),
     );
     const { expirationSeconds } = answer.spec;
-    current = { token: answer.status.token, until: after(asked, expirationSeconds * 800) };
+    current = { token: answer.status.token, until: after(requestedAt, expirationSeconds * 800) };
     return current.token;
   };
 };
 
 /** Supplies a ServiceAccount's bearer tokens. The first is requested immediately to report a missing account. */
-const bearerOf = async (
+const serviceAccountBearer = async (
   client: KubeClient,
   account: string,
   clock: Clock,
@@ -141,12 +141,12 @@ const userBearer = async (
   return async () => token;
 };
 
-export interface ReachOptions {
+export interface CoordinatorConnectOptions {
   /**
    * Marks an operator's command. Like `get`, it prefers the cluster in KUBECONFIG to a local `fenceline dev`, and it acts
    * as the kubeconfig's user unless a flag names another identity.
    */
-  decides?: boolean;
+  isOperator?: boolean;
   /** The Service to connect to when `--server` is not set. */
   service?: string;
   /** Also connects to the gateway with the same credentials: at this address, or with true, found like the coordinator. */
@@ -157,11 +157,11 @@ export interface ReachOptions {
  * @throws CliError if the flags are invalid.
  * @throws KubeError if no bearer token can be obtained.
  */
-export const reach = async (
+export const connectCoordinator = async (
   given: CoordinatorFlags,
   namespace: string,
   deps: Pick<CliDeps, "env" | "clock" | "random" | "stderr">,
-  { decides = false, service = systemService, gateway }: ReachOptions = {},
+  { isOperator: decides = false, service = systemService, gateway }: CoordinatorConnectOptions = {},
 ): Promise<CoordinatorAccess> => {
   const { kubeconfig, context } = given;
   const others = [given.server, given.tokenFile, given.serviceAccount, kubeconfig, context];
@@ -176,8 +176,8 @@ export const reach = async (
       "usage",
       `--gateway needs an address when --server is set, such as https://${gatewayService}.fenceline-system.svc:8443`,
     );
-  const authorities = caFile === undefined ? undefined : readable("--ca-file", caFile);
-  if (authorities?.includes("-----BEGIN CERTIFICATE-----") === false)
+  const caBundle = caFile === undefined ? undefined : readFlagFile("--ca-file", caFile);
+  if (caBundle?.includes("-----BEGIN CERTIFICATE-----") === false)
     throw new CliError("usage", `--ca-file ${caFile} contains no certificate in PEM format`);
   const asUser = tokenFile === undefined && serviceAccount === undefined;
   if (asUser && !decides && server === undefined && findDev(deps.env) === undefined)
@@ -189,7 +189,7 @@ export const reach = async (
     throw new CliError("usage", "--token-file or --service-account is required: it identifies the holder");
   if (tokenFile !== undefined && serviceAccount !== undefined)
     throw new CliError("usage", "--token-file and --service-account are both set: use one of them");
-  const token = tokenFile === undefined ? undefined : readable("--token-file", tokenFile);
+  const token = tokenFile === undefined ? undefined : readFlagFile("--token-file", tokenFile);
   if (token !== undefined && !bearerPattern.test(token.trim()))
     throw new CliError(
       "usage",
@@ -208,21 +208,21 @@ export const reach = async (
       server === undefined && connection !== undefined
         ? await (await import("./forward.ts")).throughCluster(connection, name, namespace, asUser)
         : { server: server ?? "" };
-    const way = await locate(service);
-    const gatewayWay =
+    const route = await locate(service);
+    const gatewayRoute =
       typeof gateway === "string" ? { server: gateway } : gateway && (await locate(gatewayService));
-    const who =
+    const identity =
       tokenFile !== undefined || connection === undefined
         ? { bearerFile: tokenFile }
         : {
             bearer: await (asUser
               ? userBearer(connection, deps)
-              : bearerOf(connection.client, account, clock)),
+              : serviceAccountBearer(connection.client, account, clock)),
           };
     // Shared, because a token file may be a pipe that can be read only once.
-    const credentials = followCredentials({ ...way, ...who, caFile });
-    const http = makeHttpClient({ ...way, clock }, credentials);
-    const connector = gatewayWay && connectGateway(gatewayWay, credentials);
+    const credentials = followCredentials({ ...route, ...identity, caFile });
+    const http = makeHttpClient({ ...route, clock }, credentials);
+    const connector = gatewayRoute && connectGateway(gatewayRoute, credentials);
     return {
       http,
       gateway: connector,

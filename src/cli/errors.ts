@@ -43,7 +43,7 @@ export class CliError extends Error {
   }
 }
 
-const ofKube = ({ code }: KubeError): FailureKind => {
+const classifyKubeError = ({ code }: KubeError): FailureKind => {
   switch (code) {
     case "unreachable":
       return "unreachable";
@@ -57,9 +57,9 @@ const ofKube = ({ code }: KubeError): FailureKind => {
 };
 
 /** Maps any thrown value to a failure kind and message. */
-export const failureOf = (error: unknown): { failure: FailureKind; message: string } => {
+export const classifyError = (error: unknown): { failure: FailureKind; message: string } => {
   if (error instanceof CliError) return { failure: error.failure, message: error.message };
-  if (error instanceof KubeError) return { failure: ofKube(error), message: error.message };
+  if (error instanceof KubeError) return { failure: classifyKubeError(error), message: error.message };
   if (error instanceof DatabaseError)
     return { failure: error.kind === "unreachable" ? "unreachable" : "failed", message: error.message };
   return { failure: "failed", message: messageOf(error) };

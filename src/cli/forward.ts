@@ -1,5 +1,5 @@
 /** Reaches a Service of the installation without `--server`: by port forwarding to one of its ready pods. */
-import { authorityKey, authorityMap, webhookName } from "../api/injection.ts";
+import { caBundleKey, caConfigMapName, webhookName } from "../api/injection.ts";
 import { systemNamespace, systemService } from "../api/names.ts";
 import { KubeError } from "../kube/errors.ts";
 import { configMapKind, webhookConfigurationKind } from "../kube/kinds.ts";
@@ -64,7 +64,7 @@ export const throughCluster = async (
     );
   };
   const read = async () =>
-    [await find(), await client.get(configMapKind, { namespace, name: authorityMap })] as const;
+    [await find(), await client.get(configMapKind, { namespace, name: caConfigMapName })] as const;
   const [{ port }, authorities] = await read().catch((error: unknown) => {
     if (!(error instanceof KubeError) || error.code !== "forbidden") throw error;
     throw new CliError(
@@ -74,7 +74,7 @@ export const throughCluster = async (
   });
   return {
     server: `https://${service}.${home}.svc:${port}`,
-    ca: authorities.outcome === "found" ? authorities.object.data?.[authorityKey] : undefined,
+    ca: authorities.outcome === "found" ? authorities.object.data?.[caBundleKey] : undefined,
     dial: async () => forward(await find()),
   };
 };

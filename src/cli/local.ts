@@ -19,11 +19,11 @@ export const useDev = (
 };
 
 /** Suffix for the "no cluster" error. Empty if a dev server is already running, because other flags have ruled it out. */
-export const orStartDev = (env: CliDeps["env"]): string =>
+export const startDevHint = (env: CliDeps["env"]): string =>
   findDev(env) === undefined ? ", or start fenceline dev" : "";
 
 /** Reminds the user that an environment variable overrides the running dev server. */
-export const notDev = ({ env, stderr }: DevLookupDeps, by: string): void => {
+export const warnDevIgnored = ({ env, stderr }: DevLookupDeps, by: string): void => {
   if (findDev(env) !== undefined)
     stderr.write(`fenceline: using the cluster from ${by} (unset it to use the local fenceline dev)\n`);
 };

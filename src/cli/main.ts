@@ -1,15 +1,15 @@
 /** CLI entry point: argument parsing, dispatch and error reporting. */
 import { Command, CommanderError } from "commander";
-import { addCommands, type Ended } from "./program.ts";
+import { addCommands, type CliResult } from "./program.ts";
 import type { CliDeps } from "./deps.ts";
-import { CliError, exitCode, failureOf } from "./errors.ts";
+import { CliError, exitCode, classifyError } from "./errors.ts";
 import { printable } from "./output/text.ts";
 
 /** Runs the selected command and resolves with its exit code. An error is printed to stderr as one line. */
 export const runCli = async (deps: CliDeps): Promise<number> => {
   const { stdout, stderr } = deps;
   const name = deps.plugin ? "kubectl fence" : "fenceline";
-  const ended: Ended = { code: 0, ofExec: false };
+  const ended: CliResult = { code: 0, isExec: false };
 
   const program = new Command(name)
     .description("Fencing tokens for Kubernetes: grant leases and reject writes from stale holders.")
@@ -26,16 +26,16 @@ export const runCli = async (deps: CliDeps): Promise<number> => {
   addCommands(program, deps, ended);
 
   /** The subcommand that failed to parse, so that the error can refer to its help. */
-  let wrong = name;
-  const watchMistakes = (command: Command, called: string): void => {
+  let failedCommand = name;
+  const trackUsageErrors = (command: Command, called: string): void => {
     command.exitOverride((error) => {
-      ended.ofExec = command.name() === "exec";
-      wrong = called;
+      ended.isExec = command.name() === "exec";
+      failedCommand = called;
       throw error;
     });
-    for (const inner of command.commands) watchMistakes(inner, `${called} ${inner.name()}`);
+    for (const inner of command.commands) trackUsageErrors(inner, `${called} ${inner.name()}`);
   };
-  watchMistakes(program, name);
+  trackUsageErrors(program, name);
 
   // Bypass the parser: the shell appends the words being completed, which are not valid arguments.
   if (deps.argv[0] === "complete") {
@@ -46,11 +46,11 @@ export const runCli = async (deps: CliDeps): Promise<number> => {
     await program.parseAsync([...deps.argv], { from: "user" });
     return ended.code;
   } catch (error) {
-    const known = error instanceof CommanderError ? usageError(error, wrong) : error;
+    const known = error instanceof CommanderError ? usageError(error, failedCommand) : error;
     if (known === undefined) return 0;
-    const { failure, message } = failureOf(known);
+    const { failure, message } = classifyError(known);
     stderr.write(`fenceline: ${printable(message)}\n`);
-    return exitCode(failure, ended.ofExec);
+    return exitCode(failure, ended.isExec);
   }
 };
 

@@ -17,13 +17,13 @@ import type { ReleaseFlags } from "./commands/release.ts";
 import type { DecisionFlags, TaskFlags } from "./commands/tasks.ts";
 
 /** The result of a command. */
-export interface Ended {
+export interface CliResult {
   code: number;
   /** Whether failures use the exit codes of `exec` (120 to 124). */
-  ofExec: boolean;
+  isExec: boolean;
 }
 
-export const addCommands = (program: Command, deps: CliDeps, ended: Ended): void => {
+export const addCommands = (program: Command, deps: CliDeps, ended: CliResult): void => {
   addServers(program, deps);
   addDev(program, deps);
   addExec(program, deps, ended);
@@ -113,7 +113,7 @@ const addDev = (program: Command, deps: CliDeps): void => {
     .action(async (text: string) => (await import("./commands/dev.ts")).read(text, deps));
 };
 
-const addExec = (program: Command, deps: CliDeps, ended: Ended): void => {
+const addExec = (program: Command, deps: CliDeps, ended: CliResult): void => {
   const execCommand = program
     .command("exec")
     .description("run a command while holding a lease, and stop it if the lease is lost")
@@ -135,13 +135,13 @@ const addExec = (program: Command, deps: CliDeps, ended: Ended): void => {
       ended.code = await exec(self.optsWithGlobals<ExecFlags>(), afterDashes(words, deps.argv), deps);
     })
     .hook("preAction", () => {
-      ended.ofExec = true;
+      ended.isExec = true;
     });
   coordinatorOptions(execCommand);
 };
 
 /** Commands that inspect and manage FencedResources. */
-const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
+const addResources = (program: Command, deps: CliDeps, ended: CliResult): void => {
   program
     .command("get")
     .description("list resources with their holders and tokens")
@@ -229,7 +229,7 @@ const addResources = (program: Command, deps: CliDeps, ended: Ended): void => {
   });
 };
 
-const addGuard = (program: Command, deps: CliDeps, ended: Ended): void => {
+const addGuard = (program: Command, deps: CliDeps, ended: CliResult): void => {
   const guard = program
     .command("guard")
     .description("manage the PostgreSQL guard, which rejects writes without a valid fencing token");

@@ -14,7 +14,13 @@ import { FencelineError } from "../core/error.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { digestOf } from "../ledger/digest.ts";
 import { makePostgresLedger } from "../ledger/postgres.ts";
-import { type Answer, type EffectName, type LedgerEntry, missingValue, standingOf } from "../ledger/port.ts";
+import {
+  type Answer,
+  type EffectName,
+  type LedgerEntry,
+  missingValue,
+  withExpiredClaim,
+} from "../ledger/port.ts";
 import { runEffect as run, type SendResult } from "../ledger/run.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
 import type { Fence } from "./fence.ts";
@@ -121,13 +127,13 @@ const leaseMs = 15_000;
 /** Maximum length of a stored result, as JSON. */
 const maxResultLength = 65_536;
 /** The share of the provider's key lifetime used for resends. The rest allows for clock skew and latency. */
-const margin = 0.9;
+const resendWindowShare = 0.9;
 
 /** Valid JSON that PostgreSQL cannot store: NUL and unpaired surrogates. */
-const unkeepable = /(?<!\\)(?:\\\\)*\\u(?:0000|d[89a-f])/;
+const unstorableJson = /(?<!\\)(?:\\\\)*\\u(?:0000|d[89a-f])/;
 
 /** Returns the result to store, or why it cannot be stored. Never throws, because the effect has happened. */
-const kept = (value: unknown): { value?: unknown } | { tooLong: number } | { notJson: true } => {
+const toStoredResult = (value: unknown): { value?: unknown } | { tooLong: number } | { notJson: true } => {
   let text: string | undefined;
   try {
     text = JSON.stringify(value);
@@ -135,14 +141,17 @@ const kept = (value: unknown): { value?: unknown } | { tooLong: number } | { not
     return { notJson: true };
   }
   if (text === undefined) return {};
-  if (unkeepable.test(text)) return { notJson: true };
+  if (unstorableJson.test(text)) return { notJson: true };
   return text.length > maxResultLength ? { tooLong: text.length } : { value: JSON.parse(text) };
 };
 
 const valueOf = (answer: Answer): unknown =>
   typeof answer === "object" && answer !== null && "value" in answer ? answer.value : undefined;
 
-const checked = ({ resource, token }: Fence, { name, id }: EffectOf): EffectName & { token: Token } => {
+const validateEffect = (
+  { resource, token }: Fence,
+  { name, id }: EffectOf,
+): EffectName & { token: Token } => {
   const read = parseToken(String(token));
   if (read === undefined || read < 1n)
     throw new TypeError(
@@ -161,15 +170,15 @@ const checked = ({ resource, token }: Fence, { name, id }: EffectOf): EffectName
   return { resource, name, id, token: read };
 };
 
-const reused = (called: string): EffectError =>
+const keyReusedError = (effectLabel: string): EffectError =>
   new EffectError(
     "idempotency_key_reused",
-    `${called} already exists with different fields: use another id only if this is a separate operation`,
+    `${effectLabel} already exists with different fields: use another id only if this is a separate operation`,
   );
 
-const ageOf = (milliseconds: number): string => `${Math.round(milliseconds / 1000)} s ago`;
+const formatAge = (milliseconds: number): string => `${Math.round(milliseconds / 1000)} s ago`;
 
-const known = <Result>(entry: LedgerEntry, called: string, cause: unknown): Effected<Result> => {
+const known = <Result>(entry: LedgerEntry, effectLabel: string, cause: unknown): Effected<Result> => {
   const { effect, answerGone, changedMs } = entry;
   const key = effect.sends.at(-1)?.key ?? "";
   const sender = effect.sends.at(-1);
@@ -183,25 +192,25 @@ const known = <Result>(entry: LedgerEntry, called: string, cause: unknown): Effe
       )
         throw new EffectError(
           "effect_expired",
-          `${called} already succeeded, and its result is not stored: continue without it`,
+          `${effectLabel} already succeeded, and its result is not stored: continue without it`,
         );
       return { value: valueOf(answer) as Result, replayed: true, key };
     }
     case "rejected":
       throw new EffectError(
         "effect_rejected",
-        `${called} was rejected before: to resend it, pass again: true`,
+        `${effectLabel} was rejected before: to resend it, pass again: true`,
         valueOf(effect.answer),
       );
     case "compensated":
       throw new EffectError(
         "effect_compensated",
-        `${called} succeeded and was compensated (${effect.decision?.reason ?? "no reason"})`,
+        `${effectLabel} succeeded and was compensated (${effect.decision?.reason ?? "no reason"})`,
       );
     case "unknown":
       throw new EffectError(
         "effect_unknown",
-        `the outcome of ${called} is unknown: sent under token ${sender?.token ?? "?"}, last updated ${ageOf(changedMs)}; check the provider for key ${key}, then: fenceline effects show ${entry.resource} ${entry.name}/${entry.id}`,
+        `the outcome of ${effectLabel} is unknown: sent under token ${sender?.token ?? "?"}, last updated ${formatAge(changedMs)}; check the provider for key ${key}, then: fenceline effects show ${entry.resource} ${entry.name}/${entry.id}`,
         undefined,
         cause,
       );
@@ -231,28 +240,29 @@ export const runEffect = async <Result>(
   send: (request: { key: string }) => Promise<Result>,
   { waitMs = 30_000, honouredForMs = 0, again = false, keepMs = 30 * dayMs, signal }: EffectOptions = {},
 ): Promise<Effected<Result>> => {
-  const name = checked(fence, effect);
-  const called = `${name.resource} ${name.name}/${name.id}`;
+  const name = validateEffect(fence, effect);
+  const effectLabel = `${name.resource} ${name.name}/${name.id}`;
   if (await isInTransaction(database))
     throw new TypeError(
-      `${called}: runEffect cannot run in a transaction, because a rollback would erase its record: pass a pool, or use intendEffect`,
+      `${effectLabel}: runEffect cannot run in a transaction, because a rollback would erase its record: pass a pool, or use intendEffect`,
     );
   // Failing after the claim would leave the outcome unknown.
-  if (typeof send !== "function") throw new TypeError(`${called}: runEffect needs a function that sends it`);
+  if (typeof send !== "function")
+    throw new TypeError(`${effectLabel}: runEffect needs a function that sends it`);
   if (![waitMs, honouredForMs, keepMs].every((ms) => typeof ms === "number" && ms >= 0))
-    throw new TypeError(`${called}: waitMs, honouredForMs and keepMs are milliseconds`);
+    throw new TypeError(`${effectLabel}: waitMs, honouredForMs and keepMs are milliseconds`);
   const signals = [fence.lost, signal].filter((one) => one !== undefined);
   let result: { value: Result } | undefined;
   let thrown: unknown;
   const sendOnce = async (key: string): Promise<SendResult> => {
     try {
       result = { value: await send({ key }) };
-      return { end: "succeeded", answer: kept(result.value) };
+      return { end: "succeeded", answer: toStoredResult(result.value) };
     } catch (error) {
       thrown = error;
       if (error instanceof NotSent) return { end: "undone" };
       return error instanceof Rejected
-        ? { end: "rejected", answer: kept(error.answer), conclusive: error.conclusive }
+        ? { end: "rejected", answer: toStoredResult(error.answer), conclusive: error.conclusive }
         : { end: "unknown" };
     }
   };
@@ -262,7 +272,7 @@ export const runEffect = async <Result>(
       ...name,
       digest: digestOf(effect.fields),
       again,
-      honouredForMs: honouredForMs * margin,
+      honouredForMs: honouredForMs * resendWindowShare,
       waitMs,
       leaseMs,
       keepMs,
@@ -274,15 +284,18 @@ export const runEffect = async <Result>(
   });
   switch (done.outcome) {
     case "known":
-      return known(done.entry, called, thrown);
+      return known(done.entry, effectLabel, thrown);
     case "in_flight":
-      throw new EffectError("effect_in_flight", `${called} is being sent by another caller: retry later`);
+      throw new EffectError(
+        "effect_in_flight",
+        `${effectLabel} is being sent by another caller: retry later`,
+      );
     case "reused":
-      throw reused(called);
+      throw keyReusedError(effectLabel);
     case "unrecorded":
       throw new EffectError(
         "effect_not_recorded",
-        `${called} ended as ${done.sent.end}, but the ledger did not respond: other callers will see an unknown outcome`,
+        `${effectLabel} ended as ${done.sent.end}, but the ledger did not respond: other callers will see an unknown outcome`,
         result?.value,
         thrown,
       );
@@ -290,10 +303,10 @@ export const runEffect = async <Result>(
       if (result !== undefined) return { value: result.value, replayed: false, key: done.key };
       if (thrown instanceof NotSent) throw thrown;
       if (thrown instanceof Rejected)
-        throw new EffectError("effect_rejected", `${called} was rejected`, thrown.answer, thrown);
+        throw new EffectError("effect_rejected", `${effectLabel} was rejected`, thrown.answer, thrown);
       throw new EffectError(
         "effect_unknown",
-        `the outcome of ${called} is unknown: check the provider for key ${done.key}, then: fenceline effects show ${name.resource} ${name.name}/${name.id}`,
+        `the outcome of ${effectLabel} is unknown: check the provider for key ${done.key}, then: fenceline effects show ${name.resource} ${name.name}/${name.id}`,
         undefined,
         thrown,
       );
@@ -312,12 +325,18 @@ export const runEffect = async <Result>(
  */
 export const intendEffect = async (transaction: object, fence: Fence, effect: EffectOf): Promise<void> => {
   const intended = { state: "intended", digest: digestOf(effect.fields), sends: [] } as const;
-  const write = { ...checked(fence, effect), expected: 0n, effect: intended, leaseMs, keepMs: 30 * dayMs };
+  const write = {
+    ...validateEffect(fence, effect),
+    expected: 0n,
+    effect: intended,
+    leaseMs,
+    keepMs: 30 * dayMs,
+  };
   const ledger = makePostgresLedger(queryableOf(transaction));
   if ((await ledger.write(write)) !== undefined) return;
   const before = await ledger.read(write);
   if (before !== undefined && before.effect.digest !== write.effect.digest)
-    throw reused(`${write.resource} ${write.name}/${write.id}`);
+    throw keyReusedError(`${write.resource} ${write.name}/${write.id}`);
 };
 
 /**
@@ -333,6 +352,6 @@ export const openEffects = async (database: object, resource: string): Promise<O
   (await makePostgresLedger(queryableOf(database)).list({ resource, open: true })).map((entry) => ({
     name: entry.name,
     id: entry.id,
-    state: standingOf(entry).state,
+    state: withExpiredClaim(entry).state,
     token: entry.effect.sends.at(-1)?.token,
   }));

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
-import { grantOf, makeFakeCoordinator, problemOf } from "../../test/support/fake-coordinator.ts";
+import { grantReply, makeFakeCoordinator, problemReply } from "../../test/support/fake-coordinator.ts";
 import { makeHolder } from "../holder/holder.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { lead } from "./election.ts";
@@ -9,7 +9,7 @@ import type { Client } from "./holding.ts";
 const bench = () => {
   const clock = makeFakeClock();
   const coordinator = makeFakeCoordinator(clock);
-  coordinator.answers.acquire = () => grantOf(BigInt(coordinator.count("acquire")));
+  coordinator.answers.acquire = () => grantReply(BigInt(coordinator.count("acquire")));
   const holder = makeHolder({ client: coordinator, clock, random: makeFakeRandom(), log: silentLogger });
   const client: Client = { ...holder, close() {} };
   return { clock, coordinator, client, stop: new AbortController() };
@@ -29,14 +29,14 @@ it("campaigns with a new attempt after a loss, but only once the previous work h
   const tokens: bigint[] = [];
   const slow = Promise.withResolvers<void>();
   let running = 0;
-  let most = 0;
+  let maxRunning = 0;
   const campaign = lead(
     client,
     "shop/leader",
     async ({ token }, signal) => {
       tokens.push(token);
       running += 1;
-      most = Math.max(most, running);
+      maxRunning = Math.max(maxRunning, running);
       await aborted(signal);
       if (tokens.length === 1) await slow.promise;
       running -= 1;
@@ -45,7 +45,7 @@ it("campaigns with a new attempt after a loss, but only once the previous work h
     { signal: stop.signal, label: "one" },
   );
   await clock.advance(1);
-  coordinator.answers.renew = () => problemOf("lost", { reason: "forced" });
+  coordinator.answers.renew = () => problemReply("lost", { reason: "forced" });
   await clock.advance(60_000);
   expect([tokens, coordinator.count("acquire")]).toEqual([[1n], 1]);
   slow.resolve();
@@ -53,10 +53,10 @@ it("campaigns with a new attempt after a loss, but only once the previous work h
   expect(tokens).toEqual([1n, 2n]);
   await clock.advance(5000);
   expect(tokens).toEqual([1n, 2n, 3n]);
-  coordinator.answers.renew = () => problemOf("not_ready");
+  coordinator.answers.renew = () => problemReply("not_ready");
   stop.abort();
   await campaign;
-  expect([most, running, clock.pending()]).toEqual([1, 0, 0]);
+  expect([maxRunning, running, clock.pending()]).toEqual([1, 0, 0]);
   const attempts = coordinator.calls.filter(({ verb }) => verb === "acquire").map(({ attempt }) => attempt);
   expect(new Set(attempts).size).toBe(3);
   expect(coordinator.calls.at(-1)).toMatchObject({ verb: "release", token: 3n });
@@ -65,7 +65,7 @@ it("campaigns with a new attempt after a loss, but only once the previous work h
 it("waits indefinitely, even for an unreachable coordinator, until the signal is aborted", async () => {
   const { clock, coordinator, client, stop } = bench();
   coordinator.answers.acquire = () =>
-    coordinator.count("acquire") % 2 === 0 ? problemOf("busy") : { silent: "connection refused" };
+    coordinator.count("acquire") % 2 === 0 ? problemReply("busy") : { silent: "connection refused" };
   let led = false;
   const campaign = lead(client, "shop/leader", async () => void (led = true), { signal: stop.signal });
   await clock.advance(120_000);
@@ -97,7 +97,7 @@ it("settles with the result or error of the leader's work", async () => {
   const failed = new Error("of the work");
   expect(await failureOf(lead(client, "shop/leader", () => Promise.reject(failed), stop))).toBe(failed);
   expect([coordinator.count("acquire"), coordinator.count("release")]).toEqual([2, 2]);
-  coordinator.answers.acquire = () => problemOf("forbidden");
+  coordinator.answers.acquire = () => problemReply("forbidden");
   expect(await failureOf(lead(client, "shop/leader", async () => {}, stop))).toMatchObject({
     name: "HoldRefused",
     code: "forbidden",

@@ -153,7 +153,7 @@ const noResponse = (cause: unknown): CommitUnknown =>
 type Execute = (text: string) => Promise<unknown>;
 
 /** Saves the checkpoint, after a savepoint has proved that the transaction is still open and has not failed. */
-const conclude = async (execute: Execute, save: (() => string) | undefined): Promise<void> => {
+const prepareCommit = async (execute: Execute, save: (() => string) | undefined): Promise<void> => {
   await execute("savepoint fenceline").catch((error: unknown) => {
     const sqlstate = sqlstateOf(error);
     throw sqlstate === noTransaction ? endedByWork() : sqlstate === "25P02" ? failedBefore() : error;
@@ -270,15 +270,15 @@ interface Connected {
  * pg reports a session terminated between statements as an `error` event, which crashes the process if unhandled. After
  * a pause, one read can deliver both the connection and its termination, so a promise would attach the listener too late.
  */
-const checkOut = (database: Pool | Client, sever: (error: Error) => void): Promise<Connected> =>
+const checkOut = (database: Pool | Client, onConnectionError: (error: Error) => void): Promise<Connected> =>
   new Promise((resolve, reject) => {
     if (!("totalCount" in database)) {
-      database.on("error", sever);
+      database.on("error", onConnectionError);
       return resolve({ client: database, release: () => {} });
     }
     database.connect((error, client, release) => {
       if (client === undefined) return reject(error);
-      client.on("error", sever);
+      client.on("error", onConnectionError);
       resolve({ client, release });
     });
   });
@@ -290,11 +290,11 @@ const runWithPg = async <Result>(
   isolation: Isolation,
   save: (() => string) | undefined,
 ): Promise<Result> => {
-  let severed: Error | undefined;
-  const sever = (error: Error): void => {
-    severed ??= error;
+  let connectionError: Error | undefined;
+  const onConnectionError = (error: Error): void => {
+    connectionError ??= error;
   };
-  const { client, release } = await checkOut(database, sever).catch((error: unknown) => {
+  const { client, release } = await checkOut(database, onConnectionError).catch((error: unknown) => {
     throw isTransient(error, true) ? new TransientFailure("no connection", { cause: error }) : error;
   });
   let broken = false;
@@ -310,13 +310,13 @@ const runWithPg = async <Result>(
       // The lease may have been lost while waiting for a connection or for a concurrent grant.
       for (const { lost } of entries) lost?.throwIfAborted();
       result = await work(client);
-      if (save !== undefined) await conclude((text) => client.query(text), save);
+      if (save !== undefined) await prepareCommit((text) => client.query(text), save);
     } catch (error) {
       broken = !(await tryRollback(client));
       throw classifyError(error, broken);
     }
-    broken = severed !== undefined;
-    if (broken) throw new TransientFailure("not applied", { cause: severed });
+    broken = connectionError !== undefined;
+    if (broken) throw new TransientFailure("not applied", { cause: connectionError });
     client.on("notice", notice);
     try {
       const { command } = await client.query("commit");
@@ -330,7 +330,7 @@ const runWithPg = async <Result>(
       throw noResponse(error);
     }
   } finally {
-    client.off("error", sever);
+    client.off("error", onConnectionError);
     client.off("notice", notice);
     release(broken);
   }
@@ -355,7 +355,7 @@ const runWithLibrary = async <Result>(
         await execute(open, enterSql(entries));
         for (const { lost } of entries) lost?.throwIfAborted();
         const result = await work(open);
-        await conclude((text) => execute(open, text), save);
+        await prepareCommit((text) => execute(open, text), save);
         ended = { result };
       } catch (error) {
         // Any server response, even an error, shows that the connection is intact.

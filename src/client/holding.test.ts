@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import { type FakeClock, makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
 import {
   type FakeCoordinator,
-  grantOf,
+  grantReply,
   makeFakeCoordinator,
-  problemOf,
+  problemReply,
 } from "../../test/support/fake-coordinator.ts";
 import { makeHolder } from "../holder/holder.ts";
 import { silentLogger } from "../runtime/logger.ts";
@@ -30,7 +30,7 @@ interface Bench {
 const bench = (): Bench => {
   const clock = makeFakeClock();
   const coordinator = makeFakeCoordinator(clock);
-  coordinator.answers.acquire = () => grantOf(41n, { guarantee: "Fenced" });
+  coordinator.answers.acquire = () => grantReply(41n, { guarantee: "Fenced" });
   const holder = makeHolder({ client: coordinator, clock, random: makeFakeRandom(), log: silentLogger });
   return { clock, coordinator, client: { ...holder, close() {} } };
 };
@@ -63,7 +63,7 @@ describe("acquire", () => {
 
   it("returns the token and guarantee, and renews until the lease is released", async () => {
     const { clock, coordinator, client } = bench();
-    coordinator.answers.acquire = () => grantOf(41n, { guarantee: "Fenced", openEffects: 2 });
+    coordinator.answers.acquire = () => grantReply(41n, { guarantee: "Fenced", openEffects: 2 });
     const holding = await acquire(client, "shop/orders");
     expect(holding).toMatchObject({
       resource: "shop/orders",
@@ -83,26 +83,26 @@ describe("acquire", () => {
 
   it("calls onTrouble once when something other than a holder delays the grant", async () => {
     const { clock, coordinator, client } = bench();
-    coordinator.answers.acquire = () => problemOf("not_ready", { detail: "there is no table orders" });
-    const told: string[] = [];
-    const acquired = acquire(client, "shop/orders", { onTrouble: (why) => told.push(why) });
+    coordinator.answers.acquire = () => problemReply("not_ready", { detail: "there is no table orders" });
+    const reported: string[] = [];
+    const acquired = acquire(client, "shop/orders", { onTrouble: (why) => reported.push(why) });
     await clock.advance(60_000);
-    expect(told).toEqual(["there is no table orders"]);
-    coordinator.answers.acquire = () => grantOf(41n);
+    expect(reported).toEqual(["there is no table orders"]);
+    coordinator.answers.acquire = () => grantReply(41n);
     await clock.advance(60_000);
     await (await acquired).release();
   });
 
   it("maps each failure to its error class and exit code", async () => {
     const { clock, coordinator, client } = bench();
-    coordinator.answers.acquire = () => problemOf("busy", { holder: "pod:1/2" });
+    coordinator.answers.acquire = () => problemReply("busy", { holder: "pod:1/2" });
     const busy = await failureOf(acquire(client, "shop/orders", { waitMs: 0 }));
     expect(busy).toBeInstanceOf(HoldBusy);
     expect(busy).toMatchObject({ holder: "pod:1/2" });
-    coordinator.answers.acquire = () => problemOf("lost", { reason: "forced" });
+    coordinator.answers.acquire = () => problemReply("lost", { reason: "forced" });
     const lost = await failureOf(acquire(client, "shop/orders"));
     expect(lost).toBeInstanceOf(HoldLost);
-    coordinator.answers.acquire = () => problemOf("forbidden");
+    coordinator.answers.acquire = () => problemReply("forbidden");
     const refused = await failureOf(acquire(client, "shop/orders"));
     expect(refused).toBeInstanceOf(HoldRefused);
     expect(refused).toMatchObject({ code: "forbidden" });
@@ -117,7 +117,7 @@ describe("acquire", () => {
 
   it("stops waiting with the reason of the signal", async () => {
     const { coordinator, client } = bench();
-    coordinator.answers.acquire = () => problemOf("busy");
+    coordinator.answers.acquire = () => problemReply("busy");
     const stop = new AbortController();
     const waiting = failureOf(acquire(client, "shop/orders", { signal: stop.signal }));
     await settle();
@@ -148,17 +148,17 @@ describe("withHolding", () => {
   it("aborts the work on loss, awaits it, and rejects even if it succeeds", async () => {
     const { clock, coordinator, client } = bench();
     const finish = Promise.withResolvers<string>();
-    let told: unknown;
+    let reported: unknown;
     const running = failureOf(
       withHolding(client, "shop/orders", async (_, signal) => {
-        told = await aborted(signal);
+        reported = await aborted(signal);
         return finish.promise;
       }),
     );
     await clock.advance(1);
-    coordinator.answers.renew = () => problemOf("lost", { reason: "forced" });
+    coordinator.answers.renew = () => problemReply("lost", { reason: "forced" });
     await clock.advance(5000);
-    expect(told).toBeInstanceOf(HoldLost);
+    expect(reported).toBeInstanceOf(HoldLost);
     let over = false;
     void running.then(() => (over = true));
     await clock.advance(60_000);
@@ -222,7 +222,7 @@ describe("withHolding", () => {
     const stop = new AbortController();
     coordinator.answers.acquire = () => {
       queueMicrotask(() => stop.abort("enough"));
-      return grantOf(41n);
+      return grantReply(41n);
     };
     let begun = false;
     const work = async () => void (begun = true);

@@ -37,7 +37,8 @@ export interface TransactionLibrary {
   execute: (transaction: object, text: string) => Promise<unknown>;
 }
 
-const can = (value: object, method: string): boolean => typeof Reflect.get(value, method) === "function";
+const hasMethod = (value: object, method: string): boolean =>
+  typeof Reflect.get(value, method) === "function";
 
 /** Calls a method that is known to exist. */
 const call = (value: object, method: string, ...args: readonly unknown[]): unknown =>
@@ -50,7 +51,7 @@ export const literal = (text: string): string =>
 /** Returns the function that runs one statement on a library's main object or transaction. */
 export const executorOf = (database: object): TransactionLibrary["execute"] | undefined => {
   const method = ["$queryRawUnsafe", "unsafe", "executeQuery", "raw", "execute"].find((name) =>
-    can(database, name),
+    hasMethod(database, name),
   );
   if (method === undefined) return undefined;
   if (method !== "executeQuery") return async (target, text) => call(target, method, text);
@@ -69,7 +70,7 @@ const lookalikes = { Sequelize: "getQueryInterface", TypeORM: "createQueryBuilde
 /** @throws TypeError if `database` would be mistaken for a supported library. */
 export const rejectLookalike = (database: object): void => {
   for (const [name, method] of Object.entries(lookalikes))
-    if (can(database, method))
+    if (hasMethod(database, method))
       throw new TypeError(
         `${name} is not supported: pass a pg Pool; to fence a ${name} transaction, run the statement of enter() first in it`,
       );
@@ -81,17 +82,17 @@ export const unsupportedLibrary = (): TypeError =>
   );
 
 const executeOnTransaction: TransactionLibrary["execute"] = async (transaction, text) => {
-  if (!can(transaction, "execute")) throw unsupportedLibrary();
+  if (!hasMethod(transaction, "execute")) throw unsupportedLibrary();
   return call(transaction, "execute", text);
 };
 
 export const libraryOf = (database: object): TransactionLibrary | undefined => {
   rejectLookalike(database);
-  const method = ["$transaction", "begin", "transaction"].find((name) => can(database, name));
+  const method = ["$transaction", "begin", "transaction"].find((name) => hasMethod(database, name));
   if (method === undefined) return undefined;
   return {
     transaction: async (work) =>
-      can(database, "executeQuery")
+      hasMethod(database, "executeQuery")
         ? call(Object(call(database, method)), "execute", work)
         : call(database, method, work),
     execute: executorOf(database) ?? executeOnTransaction,

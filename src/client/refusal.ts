@@ -12,12 +12,12 @@
  * | FNC07 | boundary_closed | Wait until the controller reopens the boundary |
  * | FNC08 | token_already_used | Mode Once: the token was used, possibly by a commit whose response was lost |
  */
-import { guardRefusals } from "../api/problem-codes.ts";
+import { guardErrorCodes } from "../api/problem-codes.ts";
 import { FencelineError } from "../core/error.ts";
 import * as sql from "./sql-errors.ts";
 
 /** Why the guard rejected a write. */
-export type RefusalCode = (typeof guardRefusals)[keyof typeof guardRefusals];
+export type RefusalCode = (typeof guardErrorCodes)[keyof typeof guardErrorCodes];
 
 /** The guard rejected a write, and the transaction was rolled back. */
 export class FenceRefusal extends FencelineError {
@@ -52,8 +52,8 @@ interface Detail {
   accepted?: string;
 }
 
-const isGuardSqlstate = (sqlstate: string | undefined): sqlstate is keyof typeof guardRefusals =>
-  sqlstate !== undefined && sqlstate in guardRefusals;
+const isGuardSqlstate = (sqlstate: string | undefined): sqlstate is keyof typeof guardErrorCodes =>
+  sqlstate !== undefined && sqlstate in guardErrorCodes;
 
 const parseDetail = (thrown: unknown): Detail => {
   try {
@@ -87,7 +87,7 @@ export const fenceRefusal = (thrown: unknown): FenceRefusal | undefined => {
   const sqlstate = sql.fieldOf(error, "code");
   if (!isGuardSqlstate(sqlstate)) return undefined;
   const args = [
-    guardRefusals[sqlstate],
+    guardErrorCodes[sqlstate],
     parseDetail(error),
     sql.fieldOf(error, "hint") ?? "",
     thrown,

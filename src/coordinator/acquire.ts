@@ -15,7 +15,7 @@
  * | | | same token → the Lease was rolled back: commit a token above the high-water mark |
  * | | closed, unknown | return the error; the commit stands, and the same attempt retries |
  */
-import { claim, renewed, validCredit } from "../core/lease.ts";
+import { claim, renewed, validTokenRange } from "../core/lease.ts";
 import { takeableAt } from "../core/observation.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { keyOf } from "../kube/leases.ts";
@@ -23,7 +23,7 @@ import { type AcquireStep, again, done, formatTooNew, notOwner, refuse, notWritt
 import { advanceBoundary, resolveBoundary } from "./boundary.ts";
 import { commitGrant } from "./commit.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
-import { type CachedLease, readFresh, termAfter } from "./lease-cache.ts";
+import { type CachedLease, readFresh, renewalDurationSeconds } from "./lease-cache.ts";
 
 /** Runs one try from step 1. Throws KubeError if a read from the API server fails. */
 export const tryAcquire = async (deps: CoordinatorDeps, acquisition: Acquisition): Promise<AcquireStep> => {
@@ -64,7 +64,7 @@ const neverGranted = async (
   resource: ResourceSpec,
   known: CachedLease,
 ): Promise<boolean> => {
-  if (known.lease.view.unclean || validCredit(known.lease.view) !== undefined) return false;
+  if (known.lease.view.unclean || validTokenRange(known.lease.view) !== undefined) return false;
   const sequence = await deps.storeOf(resource)?.read(keyOf(resource));
   if (sequence?.state === "open") return sequence.ceiling === sequence.base;
   // If the sequence is not open, reserving a token fails with the reason. An unavailable store proves nothing.
@@ -130,7 +130,7 @@ const renewOwn = async (
   const written = await deps.leases.write(
     resource,
     known.lease,
-    renewed(view, termAfter(deps, known, resource.durationSeconds), deps.clock.wall()),
+    renewed(view, renewalDurationSeconds(deps, known, resource.durationSeconds), deps.clock.wall()),
   );
   switch (written.outcome) {
     case "ok":

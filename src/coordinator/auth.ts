@@ -48,18 +48,18 @@ export interface Auth {
 }
 
 /** TTLs of positive and negative review results, and the size of each cache. */
-const yesMs = 60_000;
-const noMs = 5_000;
-const remembered = 10_000;
+const allowedTtlMs = 60_000;
+const deniedTtlMs = 5_000;
+const maxCacheEntries = 10_000;
 
 /**
  * Maximum concurrent reviews per source address and per authenticated caller. Reviews share API server capacity with
  * renewals, so a client that keeps sending new bearer tokens must not exhaust it.
  */
-const questionsEach = 64;
+const maxConcurrentReviews = 64;
 
 /** Maximum bearer token length. Projected tokens have fewer than 2,000 characters. */
-const bearerMax = 8192;
+const maxBearerLength = 8192;
 
 /** Clock skew tolerated between the issuer and the coordinator when checking expiry locally. */
 const skewSeconds = 60n;
@@ -69,7 +69,7 @@ const digest = (...parts: readonly string[]): string =>
 
 const unauthenticated = (detail: string): Problem => problem("unauthenticated", detail);
 
-const claimsOf = (bearer: string) => {
+const parseClaims = (bearer: string) => {
   const payload = bearer.split(".")[1];
   if (payload === undefined) return undefined;
   try {
@@ -80,10 +80,10 @@ const claimsOf = (bearer: string) => {
 };
 
 /** Rejects a bearer token by its length, audience or expiry, without a TokenReview. */
-const refusedUnasked = (bearer: string, clock: Clock): Problem | undefined => {
-  if (bearer.length > bearerMax)
-    return unauthenticated(`the bearer token is longer than ${bearerMax} characters`);
-  const claims = claimsOf(bearer);
+const rejectLocally = (bearer: string, clock: Clock): Problem | undefined => {
+  if (bearer.length > maxBearerLength)
+    return unauthenticated(`the bearer token is longer than ${maxBearerLength} characters`);
+  const claims = parseClaims(bearer);
   if (claims?.aud !== undefined && ![claims.aud].flat().includes(audience))
     return unauthenticated(
       `the bearer token is not for the audience ${audience}: request one with that audience`,
@@ -100,7 +100,7 @@ const podClaim = (user: ReviewedUser, name: string) =>
 const userIdentity = ({ username, uid }: ReviewedUser): string =>
   `user:${digest(username, uid).slice(0, 32)}`;
 
-const principalOf = (user: ReviewedUser): Principal => {
+const toPrincipal = (user: ReviewedUser): Principal => {
   const uid = podClaim(user, "pod-uid");
   return {
     identity: uid === undefined ? userIdentity(user) : `pod:${uid}`,
@@ -133,11 +133,13 @@ const reviewUserToken = async (
 const isProblem = (verdict: Principal | Problem): verdict is Problem => "code" in verdict;
 
 export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }): Auth => {
-  const callers = makeTtlCache<Principal | Problem>(clock, remembered, (verdict) =>
-    isProblem(verdict) ? noMs : yesMs,
+  const callers = makeTtlCache<Principal | Problem>(clock, maxCacheEntries, (verdict) =>
+    isProblem(verdict) ? deniedTtlMs : allowedTtlMs,
   );
-  const rights = makeTtlCache<boolean>(clock, remembered, (allowed) => (allowed ? yesMs : noMs));
-  const limited = makeLimitEach(questionsEach);
+  const accessCache = makeTtlCache<boolean>(clock, maxCacheEntries, (allowed) =>
+    allowed ? allowedTtlMs : deniedTtlMs,
+  );
+  const limited = makeLimitEach(maxConcurrentReviews);
 
   const review = async (token: string): Promise<Principal | Problem> => {
     const userToken = parseUserToken(token);
@@ -157,10 +159,10 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
       return unauthenticated(
         `the bearer token is not for the audience ${audience}: request one with that audience`,
       );
-    return principalOf(status.user);
+    return toPrincipal(status.user);
   };
 
-  const ask = async (
+  const reviewAccess = async (
     { user }: Principal,
     verb: string,
     { namespace, name }: ResourceName,
@@ -184,7 +186,7 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
       const bearer = /^bearer +(\S+) *$/i.exec(header ?? "")?.[1];
       if (bearer === undefined) return unauthenticated("send the header Authorization: Bearer <token>");
       return (
-        refusedUnasked(bearer, clock) ??
+        rejectLocally(bearer, clock) ??
         (await callers.get(digest(bearer), () => limited(address, () => review(bearer))))
       );
     },
@@ -199,18 +201,18 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
         verb,
         keyOf(resource),
       );
-      if (await rights.get(key, () => limited(who.identity, () => ask(who, verb, resource))))
+      if (await accessCache.get(key, () => limited(who.identity, () => reviewAccess(who, verb, resource))))
         return undefined;
       return problem(
         "forbidden",
-        `${who.user.username} may not ${verb} fencedresources.${group} ${keyOf(resource)}: grant the verb in a Role${verb === "acquire" ? ", or bind the ClusterRole fenceline-worker" : ""}; changes take effect within ${noMs / 1000} s`,
+        `${who.user.username} may not ${verb} fencedresources.${group} ${keyOf(resource)}: grant the verb in a Role${verb === "acquire" ? ", or bind the ClusterRole fenceline-worker" : ""}; changes take effect within ${deniedTtlMs / 1000} s`,
         { resource: keyOf(resource) },
       );
     },
   };
 };
 
-export const callerOf = async (auth: Auth, request: FastifyRequest): Promise<Principal> => {
+export const authenticateRequest = async (auth: Auth, request: FastifyRequest): Promise<Principal> => {
   const who = await auth.authenticate(request.headers.authorization, request.ip);
   if ("code" in who) throw new ProblemError(who);
   return who;

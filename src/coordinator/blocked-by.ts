@@ -6,7 +6,7 @@ import { elapsed, wallTime } from "../core/time.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import type { CachedLease } from "./lease-cache.ts";
-import { nameOf } from "./responses.ts";
+import { holderDisplayName } from "./responses.ts";
 
 const wholeSeconds = (time: string): string => time.replace(/\.\d+(?=Z$)/, "");
 
@@ -26,7 +26,7 @@ const describeDelay = (
     return `it was force-released and its last holder may still be running: grants resume at ${end}, after one lease duration (${durationSeconds} s)${lockDelaySeconds > 0 ? ` and ${lockDelay}` : ""}`;
   return leftMs > lockDelaySeconds * 1000
     ? undefined
-    : `the lease of ${nameOf(view)} (token ${grantedToken(view)}) expired: grants resume at ${end}, after ${lockDelay}`;
+    : `the lease of ${holderDisplayName(view)} (token ${grantedToken(view)}) expired: grants resume at ${end}, after ${lockDelay}`;
 };
 
 /** Names the running delay, or else the current holder. */
@@ -41,5 +41,5 @@ export const blockedBy = (
     return "it is about to be granted to another attempt, or is not free yet";
   const { view, object } = known.lease;
   const since = object.spec.acquireTime;
-  return `${nameOf(view)} (token ${grantedToken(view)}) holds the lease${since === undefined ? "" : ` since ${wholeSeconds(since)}`}`;
+  return `${holderDisplayName(view)} (token ${grantedToken(view)}) holds the lease${since === undefined ? "" : ` since ${wholeSeconds(since)}`}`;
 };

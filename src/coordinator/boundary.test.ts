@@ -1,6 +1,6 @@
 /** Acquire step 4: a token is returned only after the boundary recorded in that Lease version has advanced to it. */
 import { describe, expect, it } from "vitest";
-import { answerLost, requestLost } from "../../test/harness/in-memory/faults.ts";
+import { responseLost, requestLost } from "../../test/harness/in-memory/faults.ts";
 import { caller, fakeBoundarySpec, makeWorld } from "../../test/harness/in-memory/world.ts";
 import { leaseAnnotations } from "../api/names.ts";
 import { holderId } from "../core/lease.ts";
@@ -24,7 +24,7 @@ const notGuarded = { code: "not_ready", extras: { condition: "BoundaryGuarded/Bo
 describe("advancing the boundary", () => {
   it("advances after the commit and before the response", async () => {
     const { world, one, boundary } = await start();
-    boundary.meanwhile(async () => {
+    boundary.beforeNextAdvance(async () => {
       expect((await world.lease()).view).toMatchObject({ holder: "pod:a/a-1", credit: { token: 1n } });
     });
     expect(await one.acquire(a)).toMatchObject({
@@ -60,7 +60,7 @@ describe("advancing the boundary", () => {
   it("advances on another replica when the first one dies after the commit", async () => {
     const { world, one, boundary } = await start();
     const two = await world.replica("two");
-    boundary.meanwhile(async () => {
+    boundary.beforeNextAdvance(async () => {
       await one.kill();
     });
     boundary.fail("request-lost");
@@ -72,7 +72,7 @@ describe("advancing the boundary", () => {
 
   it("advances when the response to the commit is lost", async () => {
     const { world, one, boundary } = await start();
-    world.api.fault(leaseWrite, answerLost);
+    world.api.fault(leaseWrite, responseLost);
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: 1n, advanced: true });
     expect(boundary.calls).toEqual(["1 pod:a/a-1"]);
   });
@@ -127,7 +127,7 @@ describe("a failed boundary advance", () => {
 
   it("advances to and returns a token that was committed concurrently for the same attempt", async () => {
     const { world, one, boundary } = await start();
-    boundary.meanwhile(async () => {
+    boundary.beforeNextAdvance(async () => {
       const { object, view } = await world.lease();
       const annotations = { ...object.metadata.annotations, [leaseAnnotations.token]: "7" };
       expect(view.holder).toBe("pod:a/a-1");
@@ -141,7 +141,7 @@ describe("a failed boundary advance", () => {
   it("returns lost without affecting a concurrent grant to another attempt", async () => {
     const { world, one, boundary } = await start();
     const two = await world.replica("two");
-    boundary.meanwhile(async () => {
+    boundary.beforeNextAdvance(async () => {
       await world.clock.advance(16_000);
       expect(await two.acquire(b)).toMatchObject({ outcome: "granted", token: 2n });
     });
@@ -152,14 +152,14 @@ describe("a failed boundary advance", () => {
 
   it("returns lost with the reason after a concurrent force-release or Lease deletion", async () => {
     const taken = await start();
-    taken.boundary.meanwhile(async () => {
+    taken.boundary.beforeNextAdvance(async () => {
       await taken.one.force("stuck");
       taken.boundary.raise(t(5), "pod:x/x");
     });
     expect(await taken.one.acquire(a)).toMatchObject({ code: "lost", extras: { reason: "forced" } });
 
     const deleted = await start();
-    deleted.boundary.meanwhile(async () => {
+    deleted.boundary.beforeNextAdvance(async () => {
       await deleted.world.removeLease();
       deleted.boundary.raise(t(5), "pod:x/x");
     });
@@ -179,10 +179,10 @@ describe("a high-water mark ahead of the Lease", () => {
   });
 
   it("grants a token above the high-water mark when the repairing write gets no response", async () => {
-    for (const fault of [answerLost, requestLost]) {
+    for (const fault of [responseLost, requestLost]) {
       const { world, one, boundary } = await start();
       boundary.raise(t(1_000), "pod:x/x");
-      boundary.meanwhile(async () => {
+      boundary.beforeNextAdvance(async () => {
         world.api.fault(leaseWrite, fault);
       });
       const answer = await one.acquire(a);
@@ -307,7 +307,7 @@ describe("resolving the boundary", () => {
   it("returns not_ready if the boundary changes during a rejected advance", async () => {
     const { world, one, boundary } = await start();
     boundary.raise(t(100), "pod:x/x");
-    boundary.meanwhile(async () => {
+    boundary.beforeNextAdvance(async () => {
       boundary.through("secret/2");
       await world.guard();
     });

@@ -1,6 +1,6 @@
 /** Resolves the boundary that guards a Lease, and advances it before a token is returned (step 4 of acquire.ts). */
 import type { BoundaryAccess } from "../boundary/access.ts";
-import { believable, claim, grant, grantedToken, type LeaseView, lossReason } from "../core/lease.ts";
+import { maxPlausibleGap, claim, grant, grantedToken, type LeaseView, lossReason } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { elapsed } from "../core/time.ts";
 import { renewAfterMs } from "../core/timing.ts";
@@ -9,7 +9,7 @@ import { keyOf } from "../kube/leases.ts";
 import { type AcquireStep, done, type Granted, type Refusal, refuse, unknownResource } from "./responses.ts";
 import { ceilingOf, reserveToken } from "./choose-token.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
-import { type CachedLease, readFresh, termAfter } from "./lease-cache.ts";
+import { type CachedLease, readFresh, renewalDurationSeconds } from "./lease-cache.ts";
 
 type UsableBoundary = Exclude<BoundaryAccess, { kind: "unready" }>;
 
@@ -42,7 +42,7 @@ export const resolveBoundary = async (
 };
 
 /** Describes a resource's boundary for messages. */
-const boundaryOf = (resource: ResourceSpec): string =>
+const describeBoundary = (resource: ResourceSpec): string =>
   `the boundary of ${keyOf(resource)} (${resource.boundary.name})`;
 
 /** The error for a boundary that is not guarded yet. It is retryable unless the controller has reported a problem. */
@@ -52,20 +52,20 @@ export const unguarded = (resource: ResourceSpec): Refusal => {
   return trouble === undefined
     ? refuse(
         "not_ready",
-        `${boundaryOf(resource)} is not guarded for this Lease yet: wait for the controller to set it up`,
+        `${describeBoundary(resource)} is not guarded for this Lease yet: wait for the controller to set it up`,
         {
           condition,
           retryAfterMs: 1000,
         },
       )
-    : refuse("not_ready", `${boundaryOf(resource)} is not ready: ${trouble}`, { condition });
+    : refuse("not_ready", `${describeBoundary(resource)} is not ready: ${trouble}`, { condition });
 };
 
 /** Timeout for counting unresolved side effects. The grant is valid without the count. */
-const countMs = 500;
+const effectCountTimeoutMs = 500;
 
 /** Maximum boundary advances per request. After that, the caller must retry. */
-const advanceRounds = 4;
+const maxAdvanceTries = 4;
 
 /**
  * Advances the boundary (step 4) and builds the response. Every path that returns a token must call this. [R]
@@ -81,13 +81,13 @@ export const advanceBoundary = async (
   const { resource, me, access } = guarded;
   const key = keyOf(resource);
   let { view } = committed.lease;
-  if (access.kind === "none" || !access.onGrant) return done(await answer(guarded, view, false));
-  for (let round = 0; round < advanceRounds; round += 1) {
+  if (access.kind === "none" || !access.onGrant) return done(await buildGrant(guarded, view, false));
+  for (let round = 0; round < maxAdvanceTries; round += 1) {
     const token = grantedToken(view);
     const started = deps.clock.mono();
     const advanced = await access.boundary.advance(token, me);
     deps.metrics.advanceDuration.observe(elapsed(started, deps.clock.mono()) / 1000);
-    if (advanced.outcome === "ok") return done(await answer(guarded, view, true));
+    if (advanced.outcome === "ok") return done(await buildGrant(guarded, view, true));
     if (advanced.outcome === "closed")
       return done(
         refuse(
@@ -107,7 +107,7 @@ export const advanceBoundary = async (
       return done(
         refuse(
           "outcome_unknown",
-          `${boundaryOf(resource)} is not responding (${advanced.message}): start it, or correct its Secret, then retry with the same attempt`,
+          `${describeBoundary(resource)} is not responding (${advanced.message}): start it, or correct its Secret, then retry with the same attempt`,
           { condition: "BoundaryGuarded/BoundaryUnreachable", retryAfterMs: 1000 },
         ),
       );
@@ -121,7 +121,7 @@ export const advanceBoundary = async (
     if (now.lease.view.boundary !== access.hash) return done(unguarded(resource));
     view = now.lease.view;
     if (grantedToken(view) !== token) continue;
-    const raised = await aboveMark(deps, guarded, now, advanced.mark);
+    const raised = await grantAboveMark(deps, guarded, now, advanced.mark);
     if ("outcome" in raised) return done(raised);
     view = raised;
   }
@@ -131,7 +131,7 @@ export const advanceBoundary = async (
 };
 
 /** Commits a token above the high-water mark, after the boundary revealed a rollback of the Lease or the sequence. */
-const aboveMark = async (
+const grantAboveMark = async (
   deps: CoordinatorDeps,
   { resource, me, note }: BoundAcquisition,
   now: CachedLease,
@@ -139,7 +139,7 @@ const aboveMark = async (
 ): Promise<LeaseView | Refusal> => {
   const key = keyOf(resource);
   const { view } = now.lease;
-  if (mark > ceilingOf(view) + believable)
+  if (mark > ceilingOf(view) + maxPlausibleGap)
     return refuse(
       "not_ready",
       `the boundary of ${key} has high-water mark ${mark}, far above any granted token: correct the mark, or raise spec.tokens.floor to it, which requires the force verb`,
@@ -155,7 +155,7 @@ const aboveMark = async (
   if ("outcome" in block) return block;
   const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);
   // Do not shorten a lease that this attempt was granted under its previous token.
-  change.durationSeconds = termAfter(deps, now, change.durationSeconds);
+  change.durationSeconds = renewalDurationSeconds(deps, now, change.durationSeconds);
   const written = await deps.leases.write(resource, now.lease, change);
   if (written.outcome === "ok") {
     deps.cache.put(resource, written.object);
@@ -170,7 +170,7 @@ const aboveMark = async (
       });
 };
 
-const answer = async (
+const buildGrant = async (
   { resource, me, access }: BoundAcquisition,
   view: LeaseView,
   advanced: boolean,
@@ -178,7 +178,9 @@ const answer = async (
   const term = view.durationSeconds ?? resource.durationSeconds;
   // Count after the advance, when earlier holders can no longer start a side effect.
   const effects =
-    access.kind === "ready" ? await access.boundary.openEffects?.({ withinMs: countMs }) : undefined;
+    access.kind === "ready"
+      ? await access.boundary.openEffects?.({ withinMs: effectCountTimeoutMs })
+      : undefined;
   return {
     outcome: "granted",
     holder: me,

@@ -1,5 +1,5 @@
 /** Chooses the next token (step 2 of acquire.ts) from the Lease's reserved range or from a new block of the sequence. */
-import { type LeaseView, regressedBlock, safetyJump, spend, validCredit } from "../core/lease.ts";
+import { type LeaseView, regressedBlock, safetyJump, spend, validTokenRange } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { higher, noToken, type Token } from "../core/token.ts";
 import { keyOf } from "../kube/leases.ts";
@@ -40,7 +40,7 @@ export const chooseToken = async (
   return reserveToken(deps, resource, jump(ceilingOf(view)));
 };
 
-export const ceilingOf = (view: LeaseView): Token => validCredit(view)?.ceiling ?? noToken;
+export const ceilingOf = (view: LeaseView): Token => validTokenRange(view)?.ceiling ?? noToken;
 const jump = (seen: Token): Token => (seen + safetyJump) as Token;
 
 /** Reserves a block above `atLeast`, or returns an error response. */

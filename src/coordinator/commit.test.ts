@@ -1,8 +1,8 @@
 /** Acquire steps 2 and 3: a token is valid once its Lease write commits, and unknown outcomes are resolved by reading. */
 import { describe, expect, it } from "vitest";
 import {
-  answered,
-  answerLost,
+  respondWithStatus,
+  responseLost,
   delayed,
   makeBarrier,
   notConnected,
@@ -36,7 +36,7 @@ const gaps = async ({ metrics }: Replica) => (await metrics.tokenGapsTotal.get()
 describe("a commit with an unknown outcome", () => {
   it("rereads the Lease and returns the same token if the write was applied", async () => {
     const { world, one } = await start();
-    world.api.fault(leaseWrite, answerLost);
+    world.api.fault(leaseWrite, responseLost);
     const since = world.api.seen.length;
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted", token: 1n });
     expect(world.api.counts({ client: "one", since })).toMatchObject({ "update leases": 1, "get leases": 1 });
@@ -127,14 +127,14 @@ describe("a commit response that arrives after the next grant", () => {
 describe("a commit that definitely failed", () => {
   it("returns store_unavailable with the API server's retry delay", async () => {
     const { world, one } = await used();
-    world.api.fault(leaseWrite, answered("TooManyRequests", { retryAfterSeconds: 7 }));
+    world.api.fault(leaseWrite, respondWithStatus("TooManyRequests", { retryAfterSeconds: 7 }));
     expect(await one.acquire(a)).toMatchObject({
       code: "store_unavailable",
       extras: { retryAfterMs: 7_000 },
     });
     world.api.fault(leaseWrite, notConnected);
     expect(await one.acquire(a)).toMatchObject({ code: "store_unavailable" });
-    world.api.fault(leaseWrite, answered("Forbidden"));
+    world.api.fault(leaseWrite, respondWithStatus("Forbidden"));
     expect(await one.acquire(a)).toMatchObject({ code: "store_unavailable" });
     expect((await world.lease()).view.holder).toBeUndefined();
     expect(await one.acquire(a)).toMatchObject({ outcome: "granted" });

@@ -5,7 +5,7 @@
  * responds only after the boundary has advanced to the token. In-memory state (Leases, waiters) improves speed and
  * fairness; correctness never depends on it.
  */
-import { waitMaxMs } from "../api/http.ts";
+import { maxAcquireWaitMs } from "../api/http.ts";
 import { type HolderNote, holderId } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { after, elapsed } from "../core/time.ts";
@@ -109,7 +109,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
       // Only a caller that is still waiting keeps its queue position.
       if (answer.outcome !== "refused" || answer.code !== "busy" || call.waitMs === 0) ticket.leave();
       // A shorter poll is normally the end of the caller's timeout.
-      else if (call.waitMs >= waitMaxMs && !gone.aborted) ticket.reserve();
+      else if (call.waitMs >= maxAcquireWaitMs && !gone.aborted) ticket.reserve();
       return answer;
     } finally {
       ticket.pause();

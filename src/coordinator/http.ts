@@ -9,11 +9,11 @@ import { nameText, namespaceText, parse } from "../api/text.ts";
 import { holderId } from "../core/lease.ts";
 import type { Token } from "../core/token.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
-import { goneSignal, type HttpsApp, ProblemError } from "../runtime/http/server.ts";
+import { disconnectSignal, type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { logOutcome, type LoggedRequest } from "./request-log.ts";
 import type { Caller, Granted, Refusal, Released, Renewed } from "./responses.ts";
-import { type Auth, callerOf, type Principal } from "./auth.ts";
+import { type Auth, authenticateRequest, type Principal } from "./auth.ts";
 import type { Coordinator } from "./coordinator.ts";
 
 export interface ApiDeps {
@@ -21,31 +21,34 @@ export interface ApiDeps {
   auth: Auth;
   log: Logger;
   /** The current state of a resource, or undefined if it does not exist. */
-  state: (resource: ResourceName) => Promise<api.StateAnswer | undefined>;
+  state: (resource: ResourceName) => Promise<api.StateResponse | undefined>;
   /** Called when an acquire is rejected. */
   onRefused: (who: Principal, resource: ResourceName, why: Problem) => void;
 }
 
 const problemOf = ({ code, detail, extras }: Refusal): Problem => problem(code, detail, extras);
 
-const answered = <A extends Granted | Renewed | Released>(answer: A | Refusal): A => {
+const unwrapResult = <A extends Granted | Renewed | Released>(answer: A | Refusal): A => {
   if (answer.outcome === "refused") throw new ProblemError(problemOf(answer));
   return answer;
 };
 
-const termOf = ({ leaseDurationMs, renewAfterMs }: Granted | Renewed) => ({ leaseDurationMs, renewAfterMs });
+const leaseTimings = ({ leaseDurationMs, renewAfterMs }: Granted | Renewed) => ({
+  leaseDurationMs,
+  renewAfterMs,
+});
 
-const lossReasonOf = (reason: string): api.ReleaseAnswer["reason"] =>
-  api.releaseAnswer.shape.reason.safeParse(reason).data;
+const lossReasonOf = (reason: string): api.ReleaseResponse["reason"] =>
+  api.releaseResponse.shape.reason.safeParse(reason).data;
 
-export const bodyOf = <T>(schema: z.ZodType<T>, request: FastifyRequest): T => {
+export const parseRequestBody = <T>(schema: z.ZodType<T>, request: FastifyRequest): T => {
   const parsed = parse(schema, request.body);
   if (parsed.ok) return parsed.value;
   throw new ProblemError(problem("invalid_request", parsed.refusal.message, { field: parsed.refusal.field }));
 };
 
 /** Validates and returns the `:namespace` and `:name` path parameters. */
-export const nameIn = (request: FastifyRequest): ResourceName => {
+export const parseResourceParams = (request: FastifyRequest): ResourceName => {
   const { namespace, name } = request.params as Record<string, unknown>;
   for (const [schema, value, field] of [
     [namespaceText, namespace, "namespace"],
@@ -60,7 +63,7 @@ export const nameIn = (request: FastifyRequest): ResourceName => {
   return { namespace: String(namespace), name: String(name) };
 };
 
-const waitedMsOf = (request: FastifyRequest): number => {
+const parseWaitedMs = (request: FastifyRequest): number => {
   const text = String(request.headers[waitedHeader] ?? 0);
   if (/^\d{1,15}$/.test(text)) return Number(text);
   const detail = `the ${waitedHeader} header is invalid: send a whole number of milliseconds`;
@@ -82,9 +85,9 @@ const logFields = (
 });
 
 export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefused }: ApiDeps): void => {
-  const allowed = async (request: FastifyRequest, verb: Verb | "get") => {
-    const who = await callerOf(auth, request);
-    const resource = nameIn(request);
+  const authorizeRequest = async (request: FastifyRequest, verb: Verb | "get") => {
+    const who = await authenticateRequest(auth, request);
+    const resource = parseResourceParams(request);
     const refused = await auth.authorize(who, verb, resource);
     if (refused !== undefined) {
       log.info(
@@ -106,9 +109,9 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
   const path = api.paths.resource(":namespace", ":name");
 
   app.post(`${path}/acquire`, async (request, reply) => {
-    const gone = goneSignal(reply);
-    const { who, resource } = await allowed(request, "acquire");
-    const { attempt, waitMs, label } = bodyOf(api.acquireRequest, request);
+    const gone = disconnectSignal(reply);
+    const { who, resource } = await authorizeRequest(request, "acquire");
+    const { attempt, waitMs, label } = parseRequestBody(api.acquireRequest, request);
     const caller = { identity: who.identity, attempt };
     const answer = await coordinator.acquire(
       {
@@ -116,19 +119,19 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
         caller,
         note: who.pod === undefined && label === undefined ? undefined : { pod: who.pod, label },
         waitMs,
-        waitedMs: waitedMsOf(request),
+        waitedMs: parseWaitedMs(request),
       },
       gone,
     );
     logOutcome(log, logFields(request, "acquire", resource, caller), answer);
     if (answer.outcome === "refused") onRefused(who, resource, problemOf(answer));
-    const granted = answered<Granted>(answer);
-    return api.acquireAnswer.encode({
+    const granted = unwrapResult<Granted>(answer);
+    return api.acquireResponse.encode({
       resource: `${resource.namespace}/${resource.name}`,
       attempt,
       token: granted.token,
       holder: granted.holder,
-      ...termOf(granted),
+      ...leaseTimings(granted),
       configuredDurationMs: granted.configuredDurationMs,
       guarantee: granted.guarantee,
       advanced: granted.advanced,
@@ -137,39 +140,39 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
   });
 
   app.post(`${path}/renew`, async (request) => {
-    const { who, resource } = await allowed(request, "acquire");
-    const { attempt, token } = bodyOf(api.renewRequest, request);
-    return termOf(
-      answered<Renewed>(await renew(request, resource, { identity: who.identity, attempt }, token)),
+    const { who, resource } = await authorizeRequest(request, "acquire");
+    const { attempt, token } = parseRequestBody(api.renewRequest, request);
+    return leaseTimings(
+      unwrapResult<Renewed>(await renew(request, resource, { identity: who.identity, attempt }, token)),
     );
   });
 
   app.post(`${path}/release`, async (request) => {
-    const { who, resource } = await allowed(request, "acquire");
-    const { attempt, token } = bodyOf(api.releaseRequest, request);
+    const { who, resource } = await authorizeRequest(request, "acquire");
+    const { attempt, token } = parseRequestBody(api.releaseRequest, request);
     const caller = { identity: who.identity, attempt };
     const answer = await coordinator.release(resource, caller, token);
     logOutcome(log, logFields(request, "release", resource, caller, token), answer);
-    const released = answered<Released>(answer);
+    const released = unwrapResult<Released>(answer);
     return released.outcome === "released"
       ? { released: true }
       : { released: false, reason: lossReasonOf(released.reason) };
   });
 
   app.post(`${path}/force-release`, async (request) => {
-    const { who, resource } = await allowed(request, "force");
-    const { reason } = bodyOf(api.forceReleaseRequest, request);
+    const { who, resource } = await authorizeRequest(request, "force");
+    const { reason } = parseRequestBody(api.forceReleaseRequest, request);
     const forced = await coordinator.force(resource, who.user.username, reason);
     const taken = forced.outcome === "released" && { holder: forced.holder, token: forced.token };
     logOutcome(log, { ...logFields(request, "force-release", resource), ...taken }, forced);
     if (forced.outcome === "refused") throw new ProblemError(problemOf(forced));
     if (forced.outcome === "unchanged") return { released: false };
     const { holder, holderName, token } = forced;
-    return api.forceReleaseAnswer.encode({ released: true, holder, holderName, token });
+    return api.forceReleaseResponse.encode({ released: true, holder, holderName, token });
   });
 
   app.get(path, async (request) => {
-    const { resource } = await allowed(request, "get");
+    const { resource } = await authorizeRequest(request, "get");
     const found = await state(resource);
     if (found === undefined)
       throw new ProblemError(
@@ -179,8 +182,8 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
   });
 
   app.post(api.paths.renewals, async (request) => {
-    const who = await callerOf(auth, request);
-    const { renewals } = bodyOf(api.renewalsRequest, request);
+    const who = await authenticateRequest(auth, request);
+    const { renewals } = parseRequestBody(api.renewalsRequest, request);
     const one = async ({ resource: key, attempt, token }: (typeof renewals)[number]) => {
       const [namespace = "", name = ""] = key.split("/");
       const resource = { namespace, name };
@@ -189,7 +192,7 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
       const answer = await renew(request, resource, { identity: who.identity, attempt }, token);
       return answer.outcome === "refused"
         ? { resource: key, attempt, problem: problemOf(answer) }
-        : { resource: key, attempt, renewed: termOf(answer) };
+        : { resource: key, attempt, renewed: leaseTimings(answer) };
     };
     return { results: await Promise.all(renewals.map(one)) };
   });

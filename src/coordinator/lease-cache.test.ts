@@ -52,22 +52,22 @@ describe("the Lease cache", () => {
 
   it("notifies listeners only when their entry changes", () => {
     const { cache } = start();
-    let rings = 0;
-    const quiet = cache.onChange(orders, () => {
-      rings += 1;
+    let notifications = 0;
+    const unsubscribe = cache.onChange(orders, () => {
+      notifications += 1;
     });
     cache.put(orders, lease("7"));
     cache.put(orders, lease("7"));
     cache.put(orders, lease("6"));
-    expect(rings).toBe(1);
+    expect(notifications).toBe(1);
     cache.drop(orders);
     cache.drop(orders);
-    expect(rings).toBe(2);
+    expect(notifications).toBe(2);
     cache.put({ namespace: "shop", name: "other" }, lease("9"));
-    expect(rings).toBe(2);
-    quiet();
+    expect(notifications).toBe(2);
+    unsubscribe();
     cache.put(orders, lease("10"));
-    expect(rings).toBe(2);
+    expect(notifications).toBe(2);
   });
 });
 

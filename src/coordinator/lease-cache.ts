@@ -69,7 +69,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
   /** Namespaces whose watch is interrupted. Undefined represents the cluster-wide watch. */
   const interruptedWatches = new Set<string | undefined>();
 
-  const entryOf = (key: string): CacheEntry => {
+  const getOrCreateEntry = (key: string): CacheEntry => {
     let entry = entries.get(key);
     if (entry === undefined) {
       entry = { known: undefined, highest: noToken, reports: 0, repaired: 0 };
@@ -78,9 +78,13 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
     return entry;
   };
 
-  const observed = (key: string, lease: FencedLease, previous: CachedLease | undefined): CachedLease => {
+  const recordObservation = (
+    key: string,
+    lease: FencedLease,
+    previous: CachedLease | undefined,
+  ): CachedLease => {
     const known = { lease, observation: observe(previous?.observation, lease.view, epoch, clock.mono()) };
-    const entry = entryOf(key);
+    const entry = getOrCreateEntry(key);
     entry.known = known;
     entry.highest = higher(entry.highest, grantedToken(lease.view));
     return known;
@@ -90,7 +94,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
   const restartObservations = () => {
     epoch += 1;
     for (const [key, entry] of entries) {
-      if (entry.known !== undefined) observed(key, entry.known.lease, entry.known);
+      if (entry.known !== undefined) recordObservation(key, entry.known.lease, entry.known);
       changes.emit(key);
     }
   };
@@ -99,13 +103,13 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
     !interruptedWatches.has(undefined) && !interruptedWatches.has(namespace);
 
   /** While the watch is interrupted each record counts as just seen, so that no lease expires. */
-  const shown = (resource: ResourceName, known: CachedLease): CachedLease =>
+  const withSyncedObservation = (resource: ResourceName, known: CachedLease): CachedLease =>
     isSynced(resource) ? known : { ...known, observation: { ...known.observation, since: clock.mono() } };
 
   return {
     get(resource) {
       const known = entries.get(keyOf(resource))?.known;
-      return known === undefined ? undefined : shown(resource, known);
+      return known === undefined ? undefined : withSyncedObservation(resource, known);
     },
 
     isSynced,
@@ -114,10 +118,10 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
       const key = keyOf(resource);
       const previous = entries.get(key)?.known;
       if (previous !== undefined && !newer(lease.view.resourceVersion, previous.lease.view.resourceVersion))
-        return shown(resource, previous);
-      const known = observed(key, lease, previous);
+        return withSyncedObservation(resource, previous);
+      const known = recordObservation(key, lease, previous);
       changes.emit(key);
-      return shown(resource, known);
+      return withSyncedObservation(resource, known);
     },
 
     drop(resource, uid) {
@@ -154,20 +158,20 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
     },
 
     regression(resource) {
-      const { highest, reports, repaired } = entryOf(keyOf(resource));
+      const { highest, reports, repaired } = getOrCreateEntry(keyOf(resource));
       const reasons = restores + reports;
       return repaired < reasons ? { seen: highest, reasons } : undefined;
     },
 
     reportHigherToken(resource, token) {
-      const entry = entryOf(keyOf(resource));
+      const entry = getOrCreateEntry(keyOf(resource));
       entry.highest = higher(entry.highest, token);
       entry.reports += 1;
       return { seen: entry.highest, reasons: restores + entry.reports };
     },
 
     repaired(resource, { reasons }) {
-      const entry = entryOf(keyOf(resource));
+      const entry = getOrCreateEntry(keyOf(resource));
       entry.repaired = Math.max(entry.repaired, reasons);
     },
   };
@@ -196,7 +200,7 @@ export const readFresh = async (
 };
 
 /** Computes {@link renewedSeconds} from the time since this replica observed the Lease's last change. */
-export const termAfter = (
+export const renewalDurationSeconds = (
   { clock }: { clock: Clock },
   { lease, observation }: CachedLease,
   durationSeconds: number,

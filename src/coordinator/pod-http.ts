@@ -6,8 +6,8 @@ import { podKind } from "../kube/kinds.ts";
 import type { KubeClient } from "../kube/types.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import { makeLimitEach } from "../runtime/limit-each.ts";
-import { type Auth, callerOf } from "./auth.ts";
-import { nameIn } from "./http.ts";
+import { type Auth, authenticateRequest } from "./auth.ts";
+import { parseResourceParams } from "./http.ts";
 
 /** Per namespace. After an outage every agent polls, and those reads must not crowd out renewals. */
 const maxConcurrentReads = 4;
@@ -15,8 +15,8 @@ const maxConcurrentReads = 4;
 export const addPodRoute = (app: HttpsApp, { auth, client }: { auth: Auth; client: KubeClient }): void => {
   const limited = makeLimitEach(maxConcurrentReads);
   app.get(`${paths.resource(":namespace", ":name")}/pod`, async (request) => {
-    const caller = await callerOf(auth, request);
-    const resource = nameIn(request);
+    const caller = await authenticateRequest(auth, request);
+    const resource = parseResourceParams(request);
     const denied = await auth.authorize(caller, "acquire", resource);
     if (denied !== undefined) throw new ProblemError(denied);
     const { namespace } = resource;

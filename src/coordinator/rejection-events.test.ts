@@ -1,17 +1,17 @@
 import { expect, test } from "vitest";
 import { problem } from "../api/problem.ts";
-import type { Happening } from "../kube/events.ts";
+import type { KubeEventInput } from "../kube/events.ts";
 import { makeAcquireRefusalEvents } from "./rejection-events.ts";
 
 const resource = { namespace: "shop", name: "orders" };
 
 test("records an event in the pod's namespace only for rejections that need an operator", () => {
-  const told: Happening[] = [];
-  const refuse = makeAcquireRefusalEvents({ record: (happening) => told.push(happening) });
+  const recorded: KubeEventInput[] = [];
+  const refuse = makeAcquireRefusalEvents({ record: (happening) => recorded.push(happening) });
   const user = { username: "system:serviceaccount:depot:default", uid: "", groups: [], extra: {} };
   const worker = { identity: "pod:second", pod: "worker-2", user };
   refuse(worker, resource, problem("forbidden", "it may not"));
-  expect(told).toEqual([
+  expect(recorded).toEqual([
     {
       regarding: { apiVersion: "v1", kind: "Pod", namespace: "depot", name: "worker-2", uid: "second" },
       reason: "Waiting",
@@ -22,8 +22,8 @@ test("records an event in the pod's namespace only for rejections that need an o
   refuse(worker, resource, problem("busy", "told by another event"));
   refuse(worker, resource, problem("not_ready", "this replica ends", { retryAfterMs: 0 }));
   refuse(worker, resource, problem("outcome_unknown", "the Lease keeps changing"));
-  expect(told).toHaveLength(1);
+  expect(recorded).toHaveLength(1);
   const condition = "BoundaryGuarded/BoundaryUnreachable";
   refuse(worker, resource, problem("outcome_unknown", "start it", { condition, retryAfterMs: 1000 }));
-  expect(told[1]?.note).toBe("[FL018] worker-2 waits for shop/orders: start it");
+  expect(recorded[1]?.note).toBe("[FL018] worker-2 waits for shop/orders: start it");
 });

@@ -1,12 +1,12 @@
 /** Records rejected acquires as events, because `kubectl describe pod` does not show a probe's response body. */
-import { codeOfCondition, withCode } from "../api/checks.ts";
+import { findConditionCode, withCode } from "../api/checks.ts";
 import type { Problem, ProblemCode } from "../api/problem.ts";
 import type { EventRecorder } from "../kube/events.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { Principal } from "./auth.ts";
 
 /** Errors that persist until an operator acts. */
-const forPeople: ReadonlySet<ProblemCode> = new Set([
+const persistentCodes: ReadonlySet<ProblemCode> = new Set([
   "forbidden",
   "unknown_resource",
   "not_ready",
@@ -17,12 +17,14 @@ const forPeople: ReadonlySet<ProblemCode> = new Set([
  * An error with `retryAfterMs` is transient. The exception is an unreachable boundary (`outcome_unknown` with a
  * condition), which may still need an operator.
  */
-const needsPerson = ({ code, condition, retryAfterMs }: Problem): boolean =>
-  code === "outcome_unknown" ? condition !== undefined : forPeople.has(code) && retryAfterMs === undefined;
+const needsOperator = ({ code, condition, retryAfterMs }: Problem): boolean =>
+  code === "outcome_unknown"
+    ? condition !== undefined
+    : persistentCodes.has(code) && retryAfterMs === undefined;
 
 /** The code of the `fenceline doctor` check that diagnoses this error. */
-const codeOf = ({ code, condition = "" }: Problem) =>
-  code === "forbidden" ? "FL009" : codeOfCondition(condition.replace(/\/.*/, ""));
+const doctorCode = ({ code, condition = "" }: Problem) =>
+  code === "forbidden" ? "FL009" : findConditionCode(condition.replace(/\/.*/, ""));
 
 /**
  * Records the event only on the caller's pod, so that an unauthorized caller cannot create events on the resource or in
@@ -33,10 +35,10 @@ export const makeAcquireRefusalEvents =
   ({ identity, pod, user }: Principal, resource: ResourceName, why: Problem): void => {
     const [, namespace] = /^system:serviceaccount:([^:]+):/.exec(user.username) ?? [];
     if (pod === undefined || namespace === undefined) return;
-    if (!needsPerson(why)) return;
+    if (!needsOperator(why)) return;
     events.record({
       regarding: { apiVersion: "v1", kind: "Pod", namespace, name: pod, uid: identity.slice("pod:".length) },
       reason: "Waiting",
-      note: withCode(codeOf(why), `${pod} waits for ${keyOf(resource)}: ${why.detail}`),
+      note: withCode(doctorCode(why), `${pod} waits for ${keyOf(resource)}: ${why.detail}`),
     });
   };

@@ -1,6 +1,6 @@
 /** Renewal, release and force-release affect only the Lease's current holder and token, and are harmless when late. */
 import { describe, expect, it } from "vitest";
-import { answerLost, delayed, requestLost } from "../../test/harness/in-memory/faults.ts";
+import { responseLost, delayed, requestLost } from "../../test/harness/in-memory/faults.ts";
 import { caller, makeWorld } from "../../test/harness/in-memory/world.ts";
 import { fencedResourceKind, leaseKind } from "../kube/kinds.ts";
 
@@ -75,7 +75,7 @@ describe("renew", () => {
   it("rereads the Lease instead of writing twice when the response is lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
-    world.api.fault(leaseWrite, answerLost);
+    world.api.fault(leaseWrite, responseLost);
     const since = world.api.seen.length;
     expect(await one.renew(a, 1n)).toMatchObject({ outcome: "renewed" });
     expect(world.api.counts({ client: "one", since })).toEqual({ "update leases": 1, "get leases": 1 });
@@ -161,7 +161,7 @@ describe("release", () => {
   it("succeeds when the response to its write is lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
-    world.api.fault(leaseWrite, answerLost);
+    world.api.fault(leaseWrite, responseLost);
     expect(await one.release(a, 1n)).toEqual({ outcome: "released" });
   });
 
@@ -209,7 +209,7 @@ describe("force-release", () => {
   it("returns the previous holder when the response to its write is lost", async () => {
     const { world, one } = await start();
     await one.acquire(a);
-    world.api.fault(leaseWrite, answerLost);
+    world.api.fault(leaseWrite, responseLost);
     const [holder, holderName] = ["pod:a/a-1", "pod:a/a-1"];
     expect(await one.force("stuck")).toEqual({ outcome: "released", holder, holderName, token: 1n });
   });

@@ -4,7 +4,7 @@
  * Each is one conditional write. A cached Lease is enough to try the write; a rejection requires an uncached read. [R]
  */
 import {
-  believable,
+  maxPlausibleGap,
   forced,
   type HolderId,
   holderId,
@@ -16,7 +16,7 @@ import {
   renewal,
   renewed,
   grantedToken,
-  validCredit,
+  validTokenRange,
 } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { elapsed } from "../core/time.ts";
@@ -27,7 +27,7 @@ import { raiseAbove } from "../token-store/raise.ts";
 import {
   type Caller,
   formatTooNew,
-  nameOf,
+  holderDisplayName,
   notOwner,
   type Refusal,
   refuse,
@@ -35,18 +35,18 @@ import {
   type Renewed,
   notWritten,
 } from "./responses.ts";
-import { type CachedLease, retryJitterMs, readFresh, termAfter } from "./lease-cache.ts";
+import { type CachedLease, retryJitterMs, readFresh, renewalDurationSeconds } from "./lease-cache.ts";
 import type { CoordinatorDeps } from "./deps.ts";
 
 /** Maximum tries per request when writes conflict or their responses are lost. */
-const rounds = 5;
+const maxTries = 5;
 
-const busyWriting = (key: string): Refusal =>
+const retriesExhausted = (key: string): Refusal =>
   refuse("outcome_unknown", `the Lease of ${key} keeps changing, or writes to it get no response: retry`, {
     retryAfterMs: 200,
   });
 
-const renewedAnswer = (resource: ResourceSpec, termSeconds: number): Renewed => ({
+const renewedResponse = (resource: ResourceSpec, termSeconds: number): Renewed => ({
   outcome: "renewed",
   leaseDurationMs: termSeconds * 1000,
   renewAfterMs: renewAfterMs(termSeconds, resource),
@@ -60,22 +60,22 @@ export const renew = async (
   token: Token,
 ): Promise<Renewed | Refusal> => {
   const me = holderId(caller.identity, caller.attempt);
-  for (let round = 0; round < rounds; round += 1) {
+  for (let round = 0; round < maxTries; round += 1) {
     if (round > 1) await deps.clock.sleep(retryJitterMs(deps.random));
     const cached = round === 0 ? deps.cache.get(resource) : undefined;
-    const hopeful = cached !== undefined && renewal(cached.lease.view, me, token).kind === "renew";
-    const known = hopeful ? cached : await readFresh(deps, resource);
+    const useCached = cached !== undefined && renewal(cached.lease.view, me, token).kind === "renew";
+    const known = useCached ? cached : await readFresh(deps, resource);
     if (known === undefined)
       return refuseRenewal(deps, resource, known, { kind: "lost", reason: "deleted" }, token);
     const decided = renewal(known.lease.view, me, token);
     if (decided.kind !== "renew") return refuseRenewal(deps, resource, known, decided, token);
-    const termSeconds = termAfter(deps, known, resource.durationSeconds);
+    const termSeconds = renewalDurationSeconds(deps, known, resource.durationSeconds);
     const change = renewed(known.lease.view, termSeconds, deps.clock.wall());
     const written = await deps.leases.write(resource, known.lease, change);
     if (written.outcome === "ok") {
       deps.metrics.leaseAge.observe(elapsed(known.observation.since, deps.clock.mono()) / 1000);
       deps.cache.put(resource, written.object);
-      return renewedAnswer(resource, termSeconds);
+      return renewedResponse(resource, termSeconds);
     }
     if (written.outcome === "refused" || written.outcome === "unavailable")
       return notWritten(deps, resource, written);
@@ -83,10 +83,10 @@ export const renew = async (
       const now = await readFresh(deps, resource);
       const applied = now !== undefined && now.lease.view.renewTime === change.renewTime;
       if (applied && renewal(now.lease.view, me, token).kind === "renew")
-        return renewedAnswer(resource, termSeconds);
+        return renewedResponse(resource, termSeconds);
     }
   }
-  return busyWriting(keyOf(resource));
+  return retriesExhausted(keyOf(resource));
 };
 
 const refuseRenewal = async (
@@ -127,7 +127,7 @@ const refuseRenewal = async (
 };
 
 /**
- * Handles a token above `ceiling`, the highest that can have been granted. An excess of up to {@link believable}
+ * Handles a token above `ceiling`, the highest that can have been granted. An excess of up to {@link maxPlausibleGap}
  * indicates a restore and raises the sequence. A larger one is rejected as invalid.
  */
 const checkHigherToken = async (
@@ -137,7 +137,7 @@ const checkHigherToken = async (
   ceiling: Token,
   token: Token,
 ): Promise<Refusal | undefined> => {
-  if (token > ceiling + believable)
+  if (token > ceiling + maxPlausibleGap)
     return refuse(
       "invalid_request",
       `token ${token} was never granted for ${keyOf(resource)}: send the token that acquire returned`,
@@ -181,7 +181,7 @@ export const release = async (
   token: Token,
 ): Promise<Released | Refusal> => {
   const me = holderId(caller.identity, caller.attempt);
-  return vacate(deps, resource, {
+  return removeHolder(deps, resource, {
     may: (known) => {
       const decided = renewal(known.lease.view, me, token);
       if (decided.kind === "forbidden") return notOwner();
@@ -196,10 +196,10 @@ export const release = async (
   });
 };
 
-const nobody = "no holder";
+const noHolder = "no holder";
 
 /** The holder whose lease was force-released. */
-interface Taken {
+interface ForcedHolder {
   holder?: HolderId;
   holderName?: string | undefined;
   token?: Token | undefined;
@@ -210,21 +210,21 @@ export const force = async (
   deps: CoordinatorDeps,
   resource: ResourceName,
   why: string,
-): Promise<(Released & Taken) | Refusal> => {
-  let taken: Taken = {};
-  const result = await vacate(deps, resource, {
+): Promise<(Released & ForcedHolder) | Refusal> => {
+  let taken: ForcedHolder = {};
+  const result = await removeHolder(deps, resource, {
     may: (known) => {
       const { view } = known.lease;
       if (view.holder === undefined || !view.ours || view.terminating)
-        return { outcome: "unchanged", reason: nobody };
+        return { outcome: "unchanged", reason: noHolder };
       if (view.format > leaseFormat) return formatTooNew(keyOf(resource), view.format);
-      const token = validCredit(view)?.token;
-      taken = { holder: view.holder, holderName: nameOf(view), token };
+      const token = validTokenRange(view)?.token;
+      taken = { holder: view.holder, holderName: holderDisplayName(view), token };
       return true;
     },
     change: (known) => forced(known.lease.view, why, deps.clock.wall()),
     done: (known) => taken.holder !== undefined && hasEnded(known, taken.holder, "forced"),
-    absent: nobody,
+    absent: noHolder,
     fromCache: false,
   });
   return result.outcome === "released" ? { ...result, ...taken } : result;
@@ -233,7 +233,7 @@ export const force = async (
 const hasEnded = (known: CachedLease, holder: HolderId, reason: string): boolean =>
   known.lease.view.holder !== holder && lossReason(known.lease.view, holder) === reason;
 
-interface Vacating {
+interface ReleaseStrategy {
   may(known: CachedLease): true | Released | Refusal;
   change(known: CachedLease): LeaseChange;
   /** Whether an earlier write with an unknown outcome was applied. */
@@ -244,17 +244,17 @@ interface Vacating {
 }
 
 /** Removes the holder from the Lease. Release and force-release share this retry loop. */
-const vacate = async (
+const removeHolder = async (
   deps: CoordinatorDeps,
   resource: ResourceName,
-  how: Vacating,
+  how: ReleaseStrategy,
 ): Promise<Released | Refusal> => {
   let wrote = false;
-  for (let round = 0; round < rounds; round += 1) {
+  for (let round = 0; round < maxTries; round += 1) {
     if (round > 1) await deps.clock.sleep(retryJitterMs(deps.random));
     const cached = round === 0 && how.fromCache ? deps.cache.get(resource) : undefined;
-    const hopeful = cached !== undefined && how.may(cached) === true;
-    const known = hopeful ? cached : await readFresh(deps, resource);
+    const useCached = cached !== undefined && how.may(cached) === true;
+    const known = useCached ? cached : await readFresh(deps, resource);
     if (known === undefined) return { outcome: "unchanged", reason: how.absent };
     if (wrote && how.done(known)) return { outcome: "released" };
     const may = how.may(known);
@@ -269,5 +269,5 @@ const vacate = async (
       return notWritten(deps, resource, written);
     wrote ||= written.outcome === "unknown";
   }
-  return busyWriting(keyOf(resource));
+  return retriesExhausted(keyOf(resource));
 };

@@ -1,11 +1,11 @@
 /** Reads FencedResources for the coordinator and its state endpoint. */
 import type { FencedResource } from "../api/fenced-resource.ts";
-import type { StateAnswer } from "../api/http.ts";
+import type { StateResponse } from "../api/http.ts";
 import { resourceSpec } from "../api/resource-spec.ts";
 import { takeableAt } from "../core/observation.ts";
 import { fencedResourceKind } from "../kube/kinds.ts";
 import type { ResourceName } from "../kube/leases.ts";
-import { stateOf } from "../kube/state.ts";
+import { buildResourceState } from "../kube/state.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Coordinator } from "./coordinator.ts";
@@ -46,15 +46,15 @@ export const makeStateReader =
     source: ResourceSource,
     { cache, clock, coordinator }: { cache: LeaseCache; clock: Clock; coordinator: Coordinator },
   ) =>
-  async (name: ResourceName): Promise<StateAnswer | undefined> => {
+  async (name: ResourceName): Promise<StateResponse | undefined> => {
     const resource = await read(source, name);
     if (resource === undefined) return undefined;
     const known = cache.get(name);
-    const patience = { ...resourceSpec(resource), lockDelaySeconds: 0, fenced: true };
+    const expiryTimings = { ...resourceSpec(resource), lockDelaySeconds: 0, fenced: true };
     const expired =
       known?.lease.view.holder !== undefined &&
-      clock.mono() >= takeableAt(known.observation, known.lease.view, true, patience);
-    return stateOf(resource, known?.lease, {
+      clock.mono() >= takeableAt(known.observation, known.lease.view, true, expiryTimings);
+    return buildResourceState(resource, known?.lease, {
       expired,
       waiters: Math.max(coordinator.waiting(name), resource.status?.waiters ?? 0),
     });

@@ -65,7 +65,8 @@ export interface Caller {
 }
 
 /** The holder's display name. */
-export const nameOf = ({ holder, note }: LeaseView): string | undefined => note?.label ?? note?.pod ?? holder;
+export const holderDisplayName = ({ holder, note }: LeaseView): string | undefined =>
+  note?.label ?? note?.pod ?? holder;
 
 /** The result of one acquire try. */
 export type AcquireStep =

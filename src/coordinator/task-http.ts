@@ -3,7 +3,7 @@
  * An attempt must hold the task's resource; updates sent after losing it are rejected and counted.
  */
 import type { FastifyRequest } from "fastify";
-import { checkpointBodyMax } from "../api/agent-config.ts";
+import { maxCheckpointBodyBytes } from "../api/agent-config.ts";
 import { readLimits } from "../api/fenced-task.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
@@ -17,8 +17,8 @@ import type { KubeClient } from "../kube/types.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import { loadTask } from "../task-store/backup.ts";
 import type { TaskAnswer, Tasks } from "../task-store/tasks.ts";
-import { type Auth, callerOf } from "./auth.ts";
-import { bodyOf, nameIn } from "./http.ts";
+import { type Auth, authenticateRequest } from "./auth.ts";
+import { parseRequestBody, parseResourceParams } from "./http.ts";
 import type { TaskResources } from "./task-resource.ts";
 
 export interface TaskApiDeps {
@@ -34,7 +34,7 @@ const unknownTask = (key: string): Problem =>
   problem("unknown_task", `there is no FencedTask ${key}: apply one, or correct the name`);
 
 /** The error for a task or attempt that accepts no more work, with the operator's next step. */
-const closed = (key: string, task: Task): Problem => {
+const taskEndedError = (key: string, task: Task): Problem => {
   const { state, reason } = task;
   const detail =
     state === "NeedsReconciliation"
@@ -46,7 +46,7 @@ const closed = (key: string, task: Task): Problem => {
 };
 
 /** The error for an update from an attempt that is no longer current. */
-const outdated = (key: string, token: Token, task: Task): Problem => {
+const staleAttemptError = (key: string, token: Token, task: Task): Problem => {
   const { generation } = task;
   if (token < generation)
     return problem(
@@ -55,17 +55,22 @@ const outdated = (key: string, token: Token, task: Task): Problem => {
       { token: String(generation) },
     );
   return hasEnded(task)
-    ? closed(key, task)
+    ? taskEndedError(key, task)
     : problem("lost", `this attempt at ${key} is no longer current: it lost the lease or has ended`);
 };
 
 /** Returns the updated task if the message was accepted, and throws ProblemError otherwise. */
-const taken = (key: string, answer: TaskAnswer, refused: (task: Task) => Problem, token?: Token): Task => {
+const requireAccepted = (
+  key: string,
+  answer: TaskAnswer,
+  refused: (task: Task) => Problem,
+  token?: Token,
+): Task => {
   switch (answer.outcome) {
     case "accepted":
       return answer.task;
     case "stale":
-      throw new ProblemError(outdated(key, token ?? answer.task.generation, answer.task));
+      throw new ProblemError(staleAttemptError(key, token ?? answer.task.generation, answer.task));
     case "refused":
       throw new ProblemError(refused(answer.task));
     case "absent":
@@ -99,9 +104,9 @@ export const addTaskRoutes = (
   const path = api.taskPath(":namespace", ":name");
 
   /** Authorizes `verb` on the task's FencedResource. */
-  const allowed = async (request: FastifyRequest, verb: Verb | "get") => {
-    const who = await callerOf(auth, request);
-    const ref = nameIn(request);
+  const authorizeRequest = async (request: FastifyRequest, verb: Verb | "get") => {
+    const who = await authenticateRequest(auth, request);
+    const ref = parseResourceParams(request);
     const key = keyOf(ref);
     const found =
       namespaces?.includes(ref.namespace) === false ? undefined : await client.get(fencedTaskKind, ref);
@@ -110,7 +115,7 @@ export const addTaskRoutes = (
     const resource = { namespace: ref.namespace, name: spec.resource };
     const refused = await auth.authorize(who, verb, resource);
     if (refused !== undefined) throw new ProblemError(refused);
-    const answer = (task: Task): api.TaskStateAnswer => ({
+    const answer = (task: Task): api.TaskStateResponse => ({
       task: key,
       resource: keyOf(resource),
       state: task.state,
@@ -122,13 +127,13 @@ export const addTaskRoutes = (
   };
 
   app.get(path, async (request) => {
-    const { stored, answer } = await allowed(request, "get");
+    const { stored, answer } = await authorizeRequest(request, "get");
     return answer(stored);
   });
 
   app.post(`${path}/begin`, async (request) => {
-    const { who, ref, key, spec, status, stored, resource } = await allowed(request, "acquire");
-    const { attempt, token, id: job, working } = bodyOf(api.beginRequest, request);
+    const { who, ref, key, spec, status, stored, resource } = await authorizeRequest(request, "acquire");
+    const { attempt, token, id: job, working } = parseRequestBody(api.beginRequest, request);
     const id = job ?? attempt;
     const caller = { identity: who.identity, attempt };
     const { holds, owner, name, leaseEnds, released } = await resources.speaker(resource, caller, token, {
@@ -171,14 +176,14 @@ export const addTaskRoutes = (
       working,
       leaseEnds,
     });
-    const task = taken(key, answer, (now) => closed(key, now), token);
-    if (!isWorking(task)) throw new ProblemError(closed(key, task));
+    const task = requireAccepted(key, answer, (now) => taskEndedError(key, now), token);
+    if (!isWorking(task)) throw new ProblemError(taskEndedError(key, task));
     return { id, ...checkpointOf(task) };
   });
 
-  app.post(`${path}/checkpoint`, { bodyLimit: checkpointBodyMax }, async (request) => {
-    const { who, ref, key, resource } = await allowed(request, "acquire");
-    const { attempt, token, sequence, value } = bodyOf(api.checkpointRequest, request);
+  app.post(`${path}/checkpoint`, { bodyLimit: maxCheckpointBodyBytes }, async (request) => {
+    const { who, ref, key, resource } = await authorizeRequest(request, "acquire");
+    const { attempt, token, sequence, value } = parseRequestBody(api.checkpointRequest, request);
     const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token);
     const answer = await tasks.send(ref, { kind: "checkpoint", sequence, value, token, speaker });
     const refused = (task: Task): Problem =>
@@ -187,14 +192,14 @@ export const addTaskRoutes = (
             "checkpoint_out_of_order",
             `${key} is at checkpoint ${task.checkpoint.sequence}: send a higher sequence number, not ${sequence}`,
           )
-        : closed(key, task);
-    taken(key, answer, refused, token);
+        : taskEndedError(key, task);
+    requireAccepted(key, answer, refused, token);
     return { sequence };
   });
 
   app.post(`${path}/end`, async (request) => {
-    const { who, ref, key, spec, stored, resource, answer } = await allowed(request, "acquire");
-    const { attempt, token, outcome, reason } = bodyOf(api.endRequest, request);
+    const { who, ref, key, spec, stored, resource, answer } = await authorizeRequest(request, "acquire");
+    const { attempt, token, outcome, reason } = parseRequestBody(api.endRequest, request);
     const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token, {
       fresh: true,
     });
@@ -217,16 +222,16 @@ export const addTaskRoutes = (
       ...evidence,
       ...readLimits(spec),
     });
-    return answer(taken(key, ended, (task) => closed(key, task), token));
+    return answer(requireAccepted(key, ended, (task) => taskEndedError(key, task), token));
   });
 
   app.post(`${path}/decide`, async (request) => {
-    const { who, ref, key, answer } = await allowed(request, "reconcile");
-    const { reason, ...choice } = bodyOf(api.decideRequest, request);
+    const { who, ref, key, answer } = await authorizeRequest(request, "reconcile");
+    const { reason, ...choice } = parseRequestBody(api.decideRequest, request);
     const decision = { by: who.user.username, reason };
     const decided = await tasks.send(ref, { kind: "decided", decision, choice });
     const refused = ({ state, reason: why }: Task): Problem =>
       problem("task_undecided", `${key} is ${state} (${why}): there is nothing to ${choice.action}`);
-    return answer(taken(key, decided, refused));
+    return answer(requireAccepted(key, decided, refused));
   });
 };

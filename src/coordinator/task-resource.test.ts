@@ -1,6 +1,6 @@
 /** When an attempt counts as the holder of a task's resource. */
 import { expect, test } from "vitest";
-import { answered } from "../../test/harness/in-memory/faults.ts";
+import { respondWithStatus } from "../../test/harness/in-memory/faults.ts";
 import { caller, makeWorld } from "../../test/harness/in-memory/world.ts";
 import type { Boundary } from "../boundary/port.ts";
 import type { ResourceSpec } from "../core/resource.ts";
@@ -64,7 +64,7 @@ test("confirms a holder from the cache unless fresh is set, and always rereads b
   await resources.speaker(world.orders, alice, first, { fresh: true });
   await resources.speaker(world.orders, bob, first);
   expect(reads()).toBe(before + 2);
-  world.api.fault({ client: "admin", resource: "leases" }, answered("InternalError"));
+  world.api.fault({ client: "admin", resource: "leases" }, respondWithStatus("InternalError"));
   await expect(resources.speaker(world.orders, alice, first, { fresh: true })).rejects.toThrow(
     "InternalError",
   );

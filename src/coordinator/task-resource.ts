@@ -3,7 +3,7 @@ import { problem } from "../api/problem.ts";
 import type { Boundary } from "../boundary/port.ts";
 import { type HolderId, holderId, renewal } from "../core/lease.ts";
 import { type BoundaryActivity, noActivity } from "../core/task-retry.ts";
-import type { Speaker } from "../core/task.ts";
+import type { AttemptSender } from "../core/task.ts";
 import { wallTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
@@ -22,7 +22,7 @@ export interface TaskResources {
     caller: Caller,
     token: Token,
     options?: { fresh: boolean },
-  ): Promise<Speaker & { name: string | undefined; released: readonly HolderId[] }>;
+  ): Promise<AttemptSender & { name: string | undefined; released: readonly HolderId[] }>;
   /**
    * Unresolved side effects and checkpoints behind the resource's boundary.
    *
@@ -35,7 +35,7 @@ export interface TaskResources {
   checkpointMs(resource: ResourceName): Promise<number | undefined>;
 }
 
-const unanswered = (name: ResourceName, message: string): ProblemError =>
+const boundaryUnreachableError = (name: ResourceName, message: string): ProblemError =>
   new ProblemError(
     problem(
       "outcome_unknown",
@@ -48,13 +48,13 @@ export const makeTaskResources = (
   deps: Pick<CoordinatorDeps, "leases" | "cache" | "log" | "resources" | "boundaries">,
 ): TaskResources => {
   /** Returns undefined if the resource has no boundary, and throws if it is unreachable. */
-  const boundaryOf = async (name: ResourceName): Promise<Boundary | undefined> => {
+  const findBoundary = async (name: ResourceName): Promise<Boundary | undefined> => {
     const resource = deps.resources.cached(name) ?? (await deps.resources.fresh(name));
     const uid = deps.cache.get(name)?.lease.view.uid;
     if (resource === undefined || uid === undefined) return undefined;
     const access = await deps.boundaries.find(resource, uid);
     if (access.kind === "unready" && access.reason === "BoundaryUnreachable")
-      throw unanswered(name, access.message);
+      throw boundaryUnreachableError(name, access.message);
     return access.kind === "ready" ? access.boundary : undefined;
   };
 
@@ -75,17 +75,17 @@ export const makeTaskResources = (
     },
 
     async activity(name) {
-      const boundary = await boundaryOf(name);
+      const boundary = await findBoundary(name);
       if (boundary?.taskActivity === undefined) return noActivity;
       const counted = await boundary.taskActivity();
       if (counted !== undefined) return counted;
       const marks = await boundary.marks();
-      if (marks.outcome === "unknown") throw unanswered(name, marks.message);
+      if (marks.outcome === "unknown") throw boundaryUnreachableError(name, marks.message);
       // Older guard versions have no ledger.
       return noActivity;
     },
 
-    adoptedEffects: async (name, tokens) => (await boundaryOf(name))?.adoptedEffects?.(tokens),
-    checkpointMs: async (name) => (await boundaryOf(name))?.checkpointMs?.(),
+    adoptedEffects: async (name, tokens) => (await findBoundary(name))?.adoptedEffects?.(tokens),
+    checkpointMs: async (name) => (await findBoundary(name))?.checkpointMs?.(),
   };
 };

@@ -5,7 +5,7 @@ import { after, elapsed, type MonoTime } from "../core/time.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import { tryAcquire } from "./acquire.ts";
 import { blockedBy } from "./blocked-by.ts";
-import { type Granted, nameOf, type Refusal, refuse, unknownResource } from "./responses.ts";
+import { type Granted, holderDisplayName, type Refusal, refuse, unknownResource } from "./responses.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
 import { readFresh, retryJitterMs } from "./lease-cache.ts";
 import type { PeerWaiters } from "./peer-waiters.ts";
@@ -34,7 +34,7 @@ const busy = (
   const known = cache.get(resource);
   return refuse("busy", `${blockedBy(known, resources.cached(resource), clock)}; wait or retry`, {
     holder: known?.lease.view.holder,
-    holderName: known && nameOf(known.lease.view),
+    holderName: known && holderDisplayName(known.lease.view),
     aheadOnThisReplica: ticket.ahead(),
     retryAfterMs: 1000,
   });
@@ -91,16 +91,16 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
     };
 
   return async (
-    asked: Omit<Acquisition, "resource" | "yieldUntil"> & { resource: ResourceName },
+    pendingRequest: Omit<Acquisition, "resource" | "yieldUntil"> & { resource: ResourceName },
     ticket: Ticket,
     deadline: MonoTime,
     onWait: () => void,
   ): Promise<Granted | Refusal> => {
-    const { resource, signal } = asked;
+    const { resource, signal } = pendingRequest;
     const yieldUntil = yieldFor(resource, ticket);
     // The current holder bypasses the queue.
     const isNext = () =>
-      ticket.ahead() === 0 || claim(cache.get(resource)?.lease.view, asked.me).kind === "mine";
+      ticket.ahead() === 0 || claim(cache.get(resource)?.lease.view, pendingRequest.me).kind === "mine";
     const change: ChangeSignal = { signalled: false, wake: undefined };
     const notify = () => {
       change.signalled = true;
@@ -117,7 +117,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
           // During the wait, the resource may have been suspended or deleted, or its floor raised.
           const spec = await find(resource);
           if (spec === undefined) return unknownResource(keyOf(resource));
-          const step = await tryAcquire(deps, { ...asked, resource: spec, yieldUntil });
+          const step = await tryAcquire(deps, { ...pendingRequest, resource: spec, yieldUntil });
           if (step.step === "done") return step.answer;
           // A yield may outlast the deadline: if the earlier waiter has left, `busy` would be wrong.
           if (step.step === "yield" && !signal.aborted && elapsed(deadline, clock.mono()) < 2 * maxYieldMs) {
@@ -137,12 +137,12 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
         }
         if (stopping.aborted) return draining();
         if (signal.aborted || clock.mono() >= deadline) return busy(deps, resource, ticket);
-        const has = cache.get(resource)?.lease.view.holder ?? "nobody yet";
-        if (has !== announced) onWait();
+        const currentHolder = cache.get(resource)?.lease.view.holder ?? "nobody yet";
+        if (currentHolder !== announced) onWait();
         // The replica that overtook this waiter ignores it until it is reported again.
-        if (announced !== undefined && has !== announced && ticket.ahead() === 0)
+        if (announced !== undefined && currentHolder !== announced && ticket.ahead() === 0)
           waiters.report(keyOf(resource));
-        announced = has;
+        announced = currentHolder;
         await waitForChange(until, signal, change);
       }
     } finally {

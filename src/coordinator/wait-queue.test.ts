@@ -5,22 +5,26 @@ import { makeWaitQueues, waitLimits } from "./wait-queue.ts";
 
 const start = (limits = waitLimits) => {
   const clock = makeFakeClock();
-  const told: string[] = [];
-  const waiters = makeWaitQueues(clock, (resource, waiting) => told.push(`${resource} ${waiting}`), limits);
+  const reported: string[] = [];
+  const waiters = makeWaitQueues(
+    clock,
+    (resource, waiting) => reported.push(`${resource} ${waiting}`),
+    limits,
+  );
   const join = (name: string, resource = "shop/orders") =>
     waiters.join(resource, { me: `pod:${name}/1`, identity: `pod:${name}`, name, since: clock.mono() });
-  const seat = (name: string, resource?: string) => {
+  const enqueue = (name: string, resource?: string) => {
     const place = join(name, resource);
     if (place === undefined) throw new Error("no seat");
     return place;
   };
-  return { clock, told, waiters, join, seat };
+  return { clock, told: reported, waiters, join, seat: enqueue };
 };
 
 describe("a wait queue", () => {
   it("keeps FIFO order when a waiter leaves", () => {
-    const { seat, waiters } = start();
-    const [a, b, c] = [seat("a"), seat("b"), seat("c")];
+    const { seat: enqueue, waiters } = start();
+    const [a, b, c] = [enqueue("a"), enqueue("b"), enqueue("c")];
     expect([a.ahead(), b.ahead(), c.ahead()]).toEqual([0, 1, 2]);
     b.leave();
     expect([a.ahead(), c.ahead()]).toEqual([0, 1]);
@@ -30,26 +34,26 @@ describe("a wait queue", () => {
   });
 
   it("keeps an attempt's position for 5 s between polls", async () => {
-    const { clock, seat } = start();
-    const first = seat("a");
-    const b = seat("b");
+    const { clock, seat: enqueue } = start();
+    const first = enqueue("a");
+    const b = enqueue("b");
     first.pause();
     await clock.advance(4_999);
     expect(b.ahead()).toBe(0);
-    const again = seat("a");
+    const again = enqueue("a");
     expect(again.ahead()).toBe(0);
     await clock.advance(60_000);
     expect(b.ahead()).toBe(1);
     again.pause();
     await clock.advance(5_000);
-    expect(seat("a").ahead()).toBe(1);
+    expect(enqueue("a").ahead()).toBe(1);
   });
 
   it("keeps an attempt's position while any of its polls is open", async () => {
-    const { clock, seat } = start();
-    const first = seat("a");
-    const second = seat("a");
-    const b = seat("b");
+    const { clock, seat: enqueue } = start();
+    const first = enqueue("a");
+    const second = enqueue("a");
+    const b = enqueue("b");
     first.pause();
     await clock.advance(60_000);
     expect(b.ahead()).toBe(1);
@@ -60,9 +64,9 @@ describe("a wait queue", () => {
   });
 
   it("keeps and counts an attempt's first poll when a concurrent one leaves", async () => {
-    const { seat, waiters } = start();
-    const a = seat("a");
-    const [waits, asks] = [seat("b"), seat("b")];
+    const { seat: enqueue, waiters } = start();
+    const a = enqueue("a");
+    const [waits, asks] = [enqueue("b"), enqueue("b")];
     asks.leave();
     expect([a.ahead(), waits.ahead()]).toEqual([0, 1]);
     expect(waiters.total()).toBe(2);
@@ -71,27 +75,27 @@ describe("a wait queue", () => {
   });
 
   it("is separate for each resource", () => {
-    const { seat } = start();
-    seat("a");
-    expect(seat("b", "shop/other").ahead()).toBe(0);
+    const { seat: enqueue } = start();
+    enqueue("a");
+    expect(enqueue("b", "shop/other").ahead()).toBe(0);
   });
 
   it("notifies listeners of each change and leaves no entries or timers behind", async () => {
-    const { clock, told, seat, waiters } = start();
-    let rings = 0;
-    const quiet = waiters.onChange("shop/orders", () => {
-      rings += 1;
+    const { clock, told: reported, seat: enqueue, waiters } = start();
+    let notifications = 0;
+    const unsubscribe = waiters.onChange("shop/orders", () => {
+      notifications += 1;
     });
-    const a = seat("a");
-    const b = seat("b");
+    const a = enqueue("a");
+    const b = enqueue("b");
     a.leave();
     a.leave();
     b.pause();
     await clock.advance(5_000);
-    expect(rings).toBe(5);
-    expect(told).toEqual(["shop/orders 1", "shop/orders 2", "shop/orders 1", "shop/orders 0"]);
+    expect(notifications).toBe(5);
+    expect(reported).toEqual(["shop/orders 1", "shop/orders 2", "shop/orders 1", "shop/orders 0"]);
     expect([waiters.total(), clock.pending()]).toEqual([0, 0]);
-    quiet();
+    unsubscribe();
   });
 });
 
@@ -111,10 +115,10 @@ describe("waiter limits", () => {
   });
 
   it("count only entries with an open poll toward the total", async () => {
-    const { clock, join, seat } = start({ perResource: 2, perIdentity: 1, total: 2 });
-    for (const resource of ["mine/1", "mine/2", "mine/3"]) seat("a", resource).pause();
-    const b = seat("b");
-    seat("a", "mine/1");
+    const { clock, join, seat: enqueue } = start({ perResource: 2, perIdentity: 1, total: 2 });
+    for (const resource of ["mine/1", "mine/2", "mine/3"]) enqueue("a", resource).pause();
+    const b = enqueue("b");
+    enqueue("a", "mine/1");
     expect(join("c")).toBeUndefined();
     b.leave();
     expect(join("c")).toBeDefined();

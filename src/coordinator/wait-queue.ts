@@ -8,7 +8,7 @@
  * | idle | the caller timed out or disconnected | none; it regains its position if it returns | no |
  */
 import { EventEmitter } from "node:events";
-import { waitersNamed } from "../api/fenced-resource.ts";
+import { maxNamedWaiters } from "../api/fenced-resource.ts";
 import type { HolderId } from "../core/lease.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Clock } from "../runtime/clock.ts";
@@ -93,7 +93,7 @@ export const makeWaitQueues = (
     (queues.get(resource) ?? []).filter(({ polls, reserved }) => polls > 0 || reserved);
 
   const report = (resource: string, live = liveEntries(resource)) =>
-    onCount(resource, live.length, live.slice(0, waitersNamed));
+    onCount(resource, live.length, live.slice(0, maxNamedWaiters));
 
   const changed = (resource: string) => {
     changes.emit(resource);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { answered } from "../../test/harness/in-memory/faults.ts";
+import { respondWithStatus } from "../../test/harness/in-memory/faults.ts";
 import { makeFakeRandom } from "../../test/support/clock.ts";
 import { makeWorld } from "../../test/harness/in-memory/world.ts";
 import { makeKubeClient } from "../kube/client.ts";
@@ -119,7 +119,7 @@ describe("waiters in the status", () => {
 
   it("retries a failed write and stops writing for a deleted resource", async () => {
     const { world, mirror, shown } = await start();
-    world.api.fault({ client: "one" }, answered("ServiceUnavailable"));
+    world.api.fault({ client: "one" }, respondWithStatus("ServiceUnavailable"));
     mirror.note("shop/orders", 1);
     await world.clock.advance(1_000);
     expect(await shown()).toBeUndefined();

@@ -17,13 +17,13 @@ interface Waiting {
   waiting: number;
   first: readonly Waiter[];
 }
-const nobody: Waiting = { waiting: 0, first: [] };
+const noWaiters: Waiting = { waiting: 0, first: [] };
 
 /** Minimum interval between writes for one resource. */
-const pauseMs = 1_000;
+const minWriteIntervalMs = 1_000;
 
 /** Heartbeat interval while there are waiters. It shows the controller that this replica is alive. */
-const repeatMs = 30_000;
+const heartbeatMs = 30_000;
 
 const maxInt32 = 2_147_483_647;
 
@@ -64,26 +64,26 @@ export const makeWaiterStatus = (
     // that is granted before its write starts is never reported.
     concurrency: 1,
     async reconcile(resource) {
-      const now = wanted.get(resource) ?? nobody;
+      const now = wanted.get(resource) ?? noWaiters;
       if (now.waiting === 0 && (written.get(resource) ?? 0) === 0) {
         wanted.delete(resource);
         written.delete(resource);
         return {};
       }
       await write(resource, now);
-      return { requeueAfterMs: repeatMs };
+      return { requeueAfterMs: heartbeatMs };
     },
   });
 
   return {
     note(resource, waiting, first = []) {
       wanted.set(resource, { waiting, first });
-      queue.addAfter(resource, pauseMs);
+      queue.addAfter(resource, minWriteIntervalMs);
     },
     async clear(signal) {
       await queue.drain(signal);
       const left = [...written].filter(([, waiting]) => waiting > 0).map(([resource]) => resource);
-      await Promise.all(left.map((resource) => write(resource, nobody, signal)));
+      await Promise.all(left.map((resource) => write(resource, noWaiters, signal)));
     },
   };
 };

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   type SendRequest,
-  askToSend,
+  decideSend,
   decide,
   type Effect,
   type EffectState,
@@ -21,7 +21,7 @@ const ask: SendRequest = {
 };
 
 const sent = (from?: Effect<string>, more: Partial<SendRequest> = {}): Effect<string> => {
-  const asked = askToSend(from, { ...ask, ...more });
+  const asked = decideSend(from, { ...ask, ...more });
   if (asked.outcome !== "send") throw new Error(asked.outcome);
   return asked.effect;
 };
@@ -53,7 +53,7 @@ describe("a request to send an effect", () => {
     ["refunded", compensated, { again: true, remembered: true }, "compensated"],
     ["a different request under the same name", ended("succeeded"), { digest: "other" }, "reused"],
   ])("%s", (_, effect, more, outcome, key) => {
-    expect(askToSend(effect, { ...ask, ...more })).toMatchObject(
+    expect(decideSend(effect, { ...ask, ...more })).toMatchObject(
       key === undefined ? { outcome } : { outcome, key },
     );
   });
@@ -64,7 +64,7 @@ test("an unprocessed send can be retried with the same key, and does not resolve
   expect(ended("undone", second).state).toBe("unknown");
   expect(ended("undone").state).toBe("intended");
   const corrected = ended("undone", sent(ended("rejected"), { again: true }));
-  expect(askToSend(corrected, { ...ask, again: true })).toMatchObject({ outcome: "send", key: "key-2" });
+  expect(decideSend(corrected, { ...ask, again: true })).toMatchObject({ outcome: "send", key: "key-2" });
 });
 
 test("accepts a response that arrives after the sender was presumed dead", () => {
@@ -100,15 +100,15 @@ test("a late success overrides a reconciliation, which stays recorded", () => {
 });
 
 /** A provider that executes every request. If it honors idempotency keys, it replays the response to a repeated key. */
-const makeOther = (honours: boolean) => {
-  const said = new Map<string, SendEnd>();
+const makeProvider = (honours: boolean) => {
+  const responsesByKey = new Map<string, SendEnd>();
   const other = {
     acts: 0,
     take(key: string, declines: boolean): SendEnd {
-      const repeated = honours ? said.get(key) : undefined;
+      const repeated = honours ? responsesByKey.get(key) : undefined;
       const answer = repeated ?? (declines ? "rejected" : "succeeded");
       if (repeated === undefined && !declines) other.acts += 1;
-      said.set(key, answer);
+      responsesByKey.set(key, answer);
       return answer;
     },
   };
@@ -135,7 +135,7 @@ test("an effect executes at most once despite retries, crashes, reconciliations 
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), fc.boolean(), (steps, honours) => {
       broken.clear();
-      const other = makeOther(honours);
+      const other = makeProvider(honours);
       let effect: Effect<string> | undefined;
       let remembered = honours;
       const requests: { key: string; answer?: SendEnd; isLost: boolean }[] = [];
@@ -143,7 +143,7 @@ test("an effect executes at most once despite retries, crashes, reconciliations 
         const request = "send" in one ? requests[one.send] : undefined;
         if (one.kind === "forget") remembered = false;
         if (one.kind === "ask") {
-          const asked = askToSend(effect, { ...ask, again: one.again, remembered });
+          const asked = decideSend(effect, { ...ask, again: one.again, remembered });
           if (asked.outcome !== "send") continue;
           const { state } = effect ?? { state: "intended" };
           const isNew = !requests.some(({ key }) => key === asked.key);

@@ -77,7 +77,7 @@ export type SendDecision<Answer> =
   | { outcome: "reused" }
   | { outcome: "sent" | "succeeded" | "rejected" | "unknown" | "compensated" };
 
-const seriesOf = (sends: readonly Send[]): number => new Set(sends.map(({ key }) => key)).size;
+const countSeries = (sends: readonly Send[]): number => new Set(sends.map(({ key }) => key)).size;
 
 /** The first scope value that differs. A value that only one side knows is no difference: that could send twice. */
 export const differingScope = (stored: Fingerprint, { scope = {} }: Fingerprint): string | undefined =>
@@ -87,7 +87,7 @@ const isSameRequest = (stored: Fingerprint, { digest, sortedDigest }: Fingerprin
   stored.digest === digest || (sortedDigest !== undefined && stored.sortedDigest === sortedDigest);
 
 /** Decides whether the effect may be sent now, and with which key. */
-export const askToSend = <Answer>(
+export const decideSend = <Answer>(
   effect: Effect<Answer> | undefined,
   ask: SendRequest,
 ): SendDecision<Answer> => {
@@ -97,7 +97,7 @@ export const askToSend = <Answer>(
   const mayChange = (state === "rejected" && ask.again) || (state === "intended" && sends.length > 0);
   if (effect !== undefined && differingScope(effect, ask) !== undefined) return { outcome: "reused" };
   if (effect !== undefined && !isSameRequest(effect, ask) && !mayChange) return { outcome: "reused" };
-  const begin = (from: Send["from"], key = ask.keyOf(seriesOf(sends) + 1)): SendDecision<Answer> => {
+  const begin = (from: Send["from"], key = ask.keyOf(countSeries(sends) + 1)): SendDecision<Answer> => {
     const { scope } = effect ?? ask;
     const timing = { ...(at !== undefined && { at }), ...(resendForMs !== undefined && { resendForMs }) };
     const begun: Effect<Answer> = {

@@ -1,10 +1,10 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type Ballot, nextStep, sight } from "./election.ts";
+import { type ElectionRecord, nextStep, observeLeader } from "./election.ts";
 import { after, monoTime } from "./time.ts";
 
 const at = monoTime;
-const held: Ballot = {
+const held: ElectionRecord = {
   uid: "u1",
   terminating: false,
   holder: "other",
@@ -13,7 +13,7 @@ const held: Ballot = {
 };
 
 describe("a leader election candidate", () => {
-  const seen = sight(undefined, held, 15, at(1000));
+  const seen = observeLeader(undefined, held, 15, at(1000));
 
   it.each([
     ["creates a missing Lease", undefined, undefined, 0, "create"],
@@ -43,14 +43,14 @@ describe("an observation of the leader Lease", () => {
     ["Lease", { uid: "u2" }],
     ["duration", { durationSeconds: 20 }],
   ])("restarts on a different %s", (_name, change) => {
-    const first = sight(undefined, held, 15, at(0));
-    expect(sight(first, held, 15, at(14_000))).toBe(first);
-    expect(sight(first, { ...held, ...change }, 15, at(14_000))?.since).toBe(14_000);
+    const first = observeLeader(undefined, held, 15, at(0));
+    expect(observeLeader(first, held, 15, at(14_000))).toBe(first);
+    expect(observeLeader(first, { ...held, ...change }, 15, at(14_000))?.since).toBe(14_000);
   });
 
   it("defaults a missing duration, and is undefined without a holder", () => {
-    expect(sight(undefined, { ...held, durationSeconds: undefined }, 15, at(0))?.termMs).toBe(15_000);
-    expect(sight(undefined, { ...held, holder: "" }, 15, at(0))).toBeUndefined();
+    expect(observeLeader(undefined, { ...held, durationSeconds: undefined }, 15, at(0))?.termMs).toBe(15_000);
+    expect(observeLeader(undefined, { ...held, holder: "" }, 15, at(0))).toBeUndefined();
   });
 
   it("never allows takeover of a Lease that was renewed within its duration", () => {
@@ -63,7 +63,7 @@ describe("an observation of the leader Lease", () => {
           let now = at(0);
           let renewals = 0;
           let lastChange = now;
-          let sighting = sight(undefined, { ...held, durationSeconds }, 15, now);
+          let sighting = observeLeader(undefined, { ...held, durationSeconds }, 15, now);
           for (const { ms, renewed } of steps) {
             now = after(now, ms);
             if (renewed) {
@@ -71,7 +71,7 @@ describe("an observation of the leader Lease", () => {
               lastChange = now;
             }
             const ballot = { ...held, durationSeconds, renewTime: `t${renewals}` };
-            sighting = sight(sighting, ballot, 15, now);
+            sighting = observeLeader(sighting, ballot, 15, now);
             const taken = nextStep(ballot, "me", sighting, now) === "take";
             expect(taken && now - lastChange < durationSeconds * 1000).toBe(false);
           }

@@ -17,7 +17,7 @@
 import { after, type MonoTime } from "./time.ts";
 
 /** The Lease fields that leader election reads. */
-export interface Ballot {
+export interface ElectionRecord {
   uid: string;
   terminating: boolean;
   /** Empty or omitted if there is no leader. */
@@ -28,7 +28,7 @@ export interface Ballot {
 }
 
 /** The last record with a holder, and when it was first observed. */
-export interface Sighting {
+export interface LeaderObservation {
   record: string;
   since: MonoTime;
   termMs: number;
@@ -38,16 +38,16 @@ export interface Sighting {
  * Updates the observation after a fresh read at `now`. Every renewal writes a unique time, so two identical reads prove
  * that no renewal happened in between. An absent Lease keeps the previous observation.
  */
-export const sight = (
-  previous: Sighting | undefined,
-  ballot: Ballot | undefined,
+export const observeLeader = (
+  previous: LeaderObservation | undefined,
+  leaderRecord: ElectionRecord | undefined,
   fallbackSeconds: number,
   now: MonoTime,
-): Sighting | undefined => {
-  if (!ballot) return previous;
-  if (!ballot.holder) return undefined;
-  const termMs = (ballot.durationSeconds ?? fallbackSeconds) * 1000;
-  const record = [ballot.uid, ballot.holder, ballot.renewTime ?? "", termMs].join("|");
+): LeaderObservation | undefined => {
+  if (!leaderRecord) return previous;
+  if (!leaderRecord.holder) return undefined;
+  const termMs = (leaderRecord.durationSeconds ?? fallbackSeconds) * 1000;
+  const record = [leaderRecord.uid, leaderRecord.holder, leaderRecord.renewTime ?? "", termMs].join("|");
   return previous?.record === record ? previous : { record, since: now, termMs };
 };
 
@@ -55,14 +55,14 @@ export type ElectionStep = "create" | "take" | "renew" | "wait";
 
 /** The next action of candidate `self`, given the Lease that it has just read. */
 export const nextStep = (
-  ballot: Ballot | undefined,
+  leaderRecord: ElectionRecord | undefined,
   self: string,
-  sighting: Sighting | undefined,
+  leaderObservation: LeaderObservation | undefined,
   now: MonoTime,
 ): ElectionStep => {
-  const termOver = !sighting || now >= after(sighting.since, sighting.termMs);
-  if (!ballot) return termOver ? "create" : "wait";
-  if (ballot.terminating) return "wait";
-  if (ballot.holder === self) return "renew";
-  return !ballot.holder || termOver ? "take" : "wait";
+  const isExpired = !leaderObservation || now >= after(leaderObservation.since, leaderObservation.termMs);
+  if (!leaderRecord) return isExpired ? "create" : "wait";
+  if (leaderRecord.terminating) return "wait";
+  if (leaderRecord.holder === self) return "renew";
+  return !leaderRecord.holder || isExpired ? "take" : "wait";
 };

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type Hold, type HoldEvent, margin, safeForMs, safeUntil, shownState, stepHold } from "./hold.ts";
+import { type Hold, type HoldEvent, margin, safeForMs, safeUntil, reportedState, stepHold } from "./hold.ts";
 import { after, type MonoTime, monoTime } from "./time.ts";
 import type { Token } from "./token.ts";
 
@@ -93,11 +93,11 @@ describe("each state with each event", () => {
 
 describe("the reported state", () => {
   it("is waiting, with no safe time, after a late grant", () => {
-    expect(shownState(renewing)).toBe("waiting");
+    expect(reportedState(renewing)).toBe("waiting");
     expect(safeForMs(renewing, at(0))).toBe(0);
   });
   it("includes the remaining safe time, which is never negative", () => {
-    expect(shownState(uncertain)).toBe("uncertain");
+    expect(reportedState(uncertain)).toBe("uncertain");
     expect(safeForMs(held, at(8_000))).toBe(1_000);
     expect(safeForMs(held, at(9_500))).toBe(0);
     expect(safeForMs(lost, at(0))).toBe(0);

@@ -56,7 +56,7 @@ export const stepHold = (hold: Hold, event: HoldEvent, now: MonoTime): Hold => {
   if (live !== undefined && now >= live.safeUntil) return { state: "lost", reason: "deadline" };
   switch (event.kind) {
     case "answered":
-      return live === undefined ? entitled(event, now) : extended(live, event, now);
+      return live === undefined ? applyGrant(event, now) : applyRenewal(live, event, now);
     case "doubt":
       return live === undefined ? hold : { ...live, state: "uncertain" };
     case "refused":
@@ -70,13 +70,13 @@ export const stepHold = (hold: Hold, event: HoldEvent, now: MonoTime): Hold => {
 
 type AnsweredEvent = Extract<HoldEvent, { kind: "answered" }>;
 
-const entitled = ({ token, sentAt, termMs, configuredMs = termMs }: AnsweredEvent, now: MonoTime): Hold => {
+const applyGrant = ({ token, sentAt, termMs, configuredMs = termMs }: AnsweredEvent, now: MonoTime): Hold => {
   const until = safeUntil(sentAt, termMs);
   const usable = now < until && until - now >= configuredMs / 2;
   return usable ? { state: "held", token, sentAt, safeUntil: until } : { state: "renewing" };
 };
 
-const extended = (
+const applyRenewal = (
   hold: Extract<Hold, { safeUntil: MonoTime }>,
   { sentAt, termMs }: AnsweredEvent,
   now: MonoTime,
@@ -89,7 +89,7 @@ const extended = (
 };
 
 /** Maps the internal state to the one reported to users and applications. */
-export const shownState = (hold: Hold): HoldState => (hold.state === "renewing" ? "waiting" : hold.state);
+export const reportedState = (hold: Hold): HoldState => (hold.state === "renewing" ? "waiting" : hold.state);
 
 /** Milliseconds for which the lease is still safe at `now`; 0 if it is not held. */
 export const safeForMs = (hold: Hold, now: MonoTime): number =>

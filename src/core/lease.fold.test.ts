@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   claim,
-  endedKept,
+  maxEndedAttempts,
   forced,
   grant,
   grantedToken,
@@ -103,7 +103,7 @@ const makeStage = () => {
   const write = (read: LeaseView, change: LeaseChange): boolean => {
     if (lease?.uid !== read.uid || lease.resourceVersion !== read.resourceVersion) return false;
     must(change.renewTime !== lease.renewTime, "each write changes renewTime");
-    must(change.ended.length <= endedKept, "at most eight ended attempts are kept");
+    must(change.ended.length <= maxEndedAttempts, "at most eight ended attempts are kept");
     must(
       new Set(change.ended.map(({ holder }) => holder)).size === change.ended.length,
       "ended attempts are unique",

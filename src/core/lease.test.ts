@@ -4,8 +4,8 @@ import {
   attemptOf,
   claim,
   drained,
-  endedKept,
-  firstTermSeconds,
+  maxEndedAttempts,
+  initialDurationSeconds,
   forced,
   grant,
   grantedToken,
@@ -20,7 +20,7 @@ import {
   renewed,
   renewedSeconds,
   spend,
-  validCredit,
+  validTokenRange,
 } from "./lease.ts";
 import { wallTime } from "./time.ts";
 import { lastToken, noToken, type Token } from "./token.ts";
@@ -74,7 +74,7 @@ describe("a reserved token range", () => {
   for (const [name, lease, token] of rows)
     it(`${name} grants ${token}`, () => {
       expect(grantedToken(lease)).toBe(token);
-      expect(validCredit(lease)?.token ?? 0n).toBe(token);
+      expect(validTokenRange(lease)?.token ?? 0n).toBe(token);
     });
 });
 
@@ -224,7 +224,7 @@ describe("Lease updates", () => {
       }),
     ).toEqual({
       holder: b,
-      durationSeconds: firstTermSeconds,
+      durationSeconds: initialDurationSeconds,
       acquireTime: now,
       renewTime: now,
       transitions: 4,
@@ -319,13 +319,13 @@ describe("Lease updates", () => {
     expect(renewed(taken, 15, now)).toMatchObject({ unclean: true, forced: "ann" });
   });
 
-  it(`remembers the last ${endedKept} ended attempts, each once`, () => {
-    const ended = Array.from({ length: endedKept }, (_, index) => ({
+  it(`remembers the last ${maxEndedAttempts} ended attempts, each once`, () => {
+    const ended = Array.from({ length: maxEndedAttempts }, (_, index) => ({
       holder: holderId("pod:x", `x-${index}`),
       reason: "released" as const,
     }));
     const next = released(view({ ended }), now).ended;
-    expect(next).toHaveLength(endedKept);
+    expect(next).toHaveLength(maxEndedAttempts);
     expect(next.at(-1)).toEqual({ holder: a, reason: "released" });
     expect(next).not.toContainEqual(ended[0]);
     const twice = forced(view({ ended: [{ holder: a, reason: "superseded" }] }), "ann", now).ended;

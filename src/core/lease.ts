@@ -31,16 +31,16 @@ export interface EndedAttempt {
 }
 
 /** The number of ended attempts kept in a Lease. Safety does not depend on it. */
-export const endedKept = 8;
+export const maxEndedAttempts = 8;
 
 /** The Lease format this code writes, and the highest it reads. */
 export const leaseFormat = 1;
 
 /** Maximum lease duration until the first renewal. Limits how long a grant with a lost response blocks other callers. */
-export const firstTermSeconds = 15;
+export const initialDurationSeconds = 15;
 
 /** The reserved token range (token, ceiling] that this Lease can still grant. Valid only under the Lease's own uid. */
-export interface Credit {
+export interface TokenRange {
   uid: string;
   token: Token;
   ceiling: Token;
@@ -64,7 +64,7 @@ export interface LeaseView {
   durationSeconds: number | undefined;
   renewTime: WallTime | undefined;
   transitions: number;
-  credit: Credit | undefined;
+  credit: TokenRange | undefined;
   ended: readonly EndedAttempt[];
   /** The lease was force-released, so the previous holder may still be running. */
   unclean: boolean;
@@ -76,11 +76,11 @@ export interface LeaseView {
 }
 
 /** The reserved token range; undefined if it was written under another uid, or the Lease is foreign or terminating. [R] */
-export const validCredit = (lease: LeaseView): Credit | undefined =>
+export const validTokenRange = (lease: LeaseView): TokenRange | undefined =>
   lease.ours && !lease.terminating && lease.credit?.uid === lease.uid ? lease.credit : undefined;
 
 /** The holder's token, or `noToken` if the reserved token range is invalid. */
-export const grantedToken = (lease: LeaseView): Token => validCredit(lease)?.token ?? noToken;
+export const grantedToken = (lease: LeaseView): Token => validTokenRange(lease)?.token ?? noToken;
 
 export type Claim =
   | { kind: "absent" }
@@ -104,7 +104,7 @@ const unreadable = (
 };
 
 /** Whether another identity already owns this attempt id. */
-const stolen = (lease: LeaseView, me: HolderId): boolean => {
+const belongsToOtherIdentity = (lease: LeaseView, me: HolderId): boolean => {
   const same = (other: HolderId) => attemptOf(other) === attemptOf(me) && other !== me;
   return (lease.holder !== undefined && same(lease.holder)) || lease.ended.some((past) => same(past.holder));
 };
@@ -114,8 +114,8 @@ export const claim = (lease: LeaseView | undefined, me: HolderId): Claim => {
   if (lease === undefined) return { kind: "absent" };
   const unread = unreadable(lease);
   if (unread !== undefined) return unread;
-  if (stolen(lease, me)) return { kind: "forbidden" };
-  const credit = validCredit(lease);
+  if (belongsToOtherIdentity(lease, me)) return { kind: "forbidden" };
+  const credit = validTokenRange(lease);
   if (lease.holder === me && credit !== undefined) return { kind: "mine" };
   const past = lease.ended.find((ended) => ended.holder === me);
   if (past !== undefined) return { kind: "ended", reason: past.reason };
@@ -131,7 +131,7 @@ export type Renewal =
   | { kind: "newer"; format: number };
 
 /** How far a caller's token can exceed the Lease's and still be trusted as evidence of a restore. */
-export const believable = 2n ** 32n;
+export const maxPlausibleGap = 2n ** 32n;
 
 /**
  * Evaluates a renewal with `token`. Any result other than `renew` must be based on a fresh read. [R]
@@ -142,8 +142,8 @@ export const believable = 2n ** 32n;
 export const renewal = (lease: LeaseView, me: HolderId, token: Token): Renewal => {
   const unread = unreadable(lease);
   if (unread !== undefined) return unread.kind === "newer" ? unread : { kind: "lost", reason: "deleted" };
-  if (stolen(lease, me)) return { kind: "forbidden" };
-  const credit = validCredit(lease);
+  if (belongsToOtherIdentity(lease, me)) return { kind: "forbidden" };
+  const credit = validTokenRange(lease);
   if (credit !== undefined && lease.holder === me && credit.token === token) return { kind: "renew" };
   const reason = lossReason(lease, me);
   return credit !== undefined && token > credit.token
@@ -155,7 +155,7 @@ export const renewal = (lease: LeaseView, me: HolderId, token: Token): Renewal =
 export const lossReason = (lease: LeaseView, me: HolderId): LossReason => {
   const past = lease.ended.find((ended) => ended.holder === me);
   if (past !== undefined) return past.reason;
-  return validCredit(lease) === undefined ? "deleted" : "superseded";
+  return validTokenRange(lease) === undefined ? "deleted" : "superseded";
 };
 
 /** The Lease fields that an update sets. Labels and unrelated annotations are preserved. */
@@ -166,7 +166,7 @@ export interface LeaseChange {
   acquireTime?: WallTime;
   renewTime: WallTime;
   transitions: number;
-  credit: Credit | undefined;
+  credit: TokenRange | undefined;
   ended: readonly EndedAttempt[];
   unclean: boolean;
   boundary: string | undefined;
@@ -185,7 +185,7 @@ const join = (
 ): readonly EndedAttempt[] =>
   holder === undefined
     ? ended
-    : [...ended.filter((other) => other.holder !== holder), { holder, reason }].slice(-endedKept);
+    : [...ended.filter((other) => other.holder !== holder), { holder, reason }].slice(-maxEndedAttempts);
 
 export type Spend =
   | { kind: "spend"; token: Token; ceiling: Token }
@@ -194,7 +194,7 @@ export type Spend =
 
 /** The Lease's next token (step 2 of acquire), always above `floor`. */
 export const spend = (lease: LeaseView, floor: Token): Spend => {
-  const credit = validCredit(lease);
+  const credit = validTokenRange(lease);
   if (credit === undefined) return { kind: "reserve", atLeast: floor };
   const next = (credit.token + 1n) as Token;
   return next <= credit.ceiling && next > floor
@@ -210,7 +210,7 @@ export const safetyJump = 2n ** 20n;
 
 /** A block that starts below the Lease's ceiling shows that the sequence was rolled back. */
 export const regressedBlock = (lease: LeaseView, base: Token): boolean =>
-  base < (validCredit(lease)?.ceiling ?? noToken);
+  base < (validTokenRange(lease)?.ceiling ?? noToken);
 
 /** Grants the Lease to `me` with a new token (step 3 of acquire). */
 export const grant = (
@@ -224,7 +224,7 @@ export const grant = (
   const time = nextRenewTime(lease.renewTime, now);
   return {
     holder: me,
-    durationSeconds: Math.min(durationSeconds, firstTermSeconds),
+    durationSeconds: Math.min(durationSeconds, initialDurationSeconds),
     acquireTime: time,
     renewTime: time,
     transitions: lease.transitions + 1,
@@ -239,7 +239,7 @@ export const grant = (
 
 const unchanged = (lease: LeaseView, now: WallTime): LeaseChange => ({
   holder: lease.holder,
-  durationSeconds: lease.durationSeconds ?? firstTermSeconds,
+  durationSeconds: lease.durationSeconds ?? initialDurationSeconds,
   renewTime: nextRenewTime(lease.renewTime, now),
   transitions: lease.transitions,
   credit: lease.credit,
@@ -286,7 +286,7 @@ export const forced = (lease: LeaseView, why: string, now: WallTime): LeaseChang
  * tokens that were already granted. The current holder and token are unchanged.
  */
 export const drained = (lease: LeaseView, now: WallTime): LeaseChange => {
-  const credit = validCredit(lease);
+  const credit = validTokenRange(lease);
   return {
     ...unchanged(lease, now),
     credit: credit === undefined ? lease.credit : { ...credit, ceiling: credit.token },

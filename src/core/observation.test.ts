@@ -44,9 +44,9 @@ describe("the expiry timer of a Lease", () => {
     ["a re-created Lease", { uid: "l2" }, 4, false],
     ["a forced loss", { unclean: true }, 4, false],
   ];
-  for (const [name, over, epoch, stands] of rows)
-    it(`${name}: ${stands ? "continues" : "restarts"}`, () => {
-      expect(observe(seen, view(over), epoch, at(9_000)).since).toBe(stands ? 1_000 : 9_000);
+  for (const [name, over, epoch, isUnchanged] of rows)
+    it(`${name}: ${isUnchanged ? "continues" : "restarts"}`, () => {
+      expect(observe(seen, view(over), epoch, at(9_000)).since).toBe(isUnchanged ? 1_000 : 9_000);
     });
 
   it("starts at the first observation", () => {
@@ -55,10 +55,10 @@ describe("the expiry timer of a Lease", () => {
 });
 
 describe("the earliest takeover time of a Lease", () => {
-  const patience = { durationSeconds: 30, lockDelaySeconds: 7, fenced: false };
+  const timing = { durationSeconds: 30, lockDelaySeconds: 7, fenced: false };
   const held = { holder: "pod:a/1", durationSeconds: 15 } as const;
   const free = { holder: undefined, durationSeconds: 15 };
-  const rows: [string, Parameters<typeof takeableAt>[1], boolean, Partial<typeof patience>, number][] = [
+  const rows: [string, Parameters<typeof takeableAt>[1], boolean, Partial<typeof timing>, number][] = [
     ["held: its own duration and the lock-delay", held, true, {}, 23_000],
     ["held, without a duration: the resource's", { ...held, durationSeconds: undefined }, true, {}, 38_000],
     ["held behind a fenced boundary: its own duration", held, true, { fenced: true }, 16_000],
@@ -69,7 +69,7 @@ describe("the earliest takeover time of a Lease", () => {
     ["free, unclean, fenced: at once", free, false, { fenced: true }, 1_000],
   ];
   it.each(rows)("%s", (_name, lease, clean, over, want) => {
-    expect(takeableAt(seen, lease, clean, { ...patience, ...over })).toBe(want);
+    expect(takeableAt(seen, lease, clean, { ...timing, ...over })).toBe(want);
   });
 });
 

@@ -22,7 +22,7 @@ export interface Observation {
   since: MonoTime;
 }
 
-const recordOf = (lease: LeaseView): string =>
+const fingerprintLease = (lease: LeaseView): string =>
   [lease.uid, lease.holder ?? "", lease.credit?.token ?? "", lease.renewTime ?? "", lease.unclean].join("|");
 
 /** Updates the observation with `lease` as read at `now`. */
@@ -32,12 +32,12 @@ export const observe = (
   epoch: number,
   now: MonoTime,
 ): Observation => {
-  const record = recordOf(lease);
+  const record = fingerprintLease(lease);
   return previous?.record === record && previous.epoch === epoch ? previous : { record, epoch, since: now };
 };
 
 /** The resource and boundary settings that determine the wait before a takeover. */
-export interface Patience {
+export interface TakeoverTiming {
   durationSeconds: number;
   lockDelaySeconds: number;
   fenced: boolean;
@@ -48,14 +48,14 @@ export const takeableAt = (
   observation: Observation,
   lease: Pick<LeaseView, "holder" | "durationSeconds">,
   clean: boolean,
-  patience: Patience,
+  timing: TakeoverTiming,
 ): MonoTime => {
-  const delay = patience.fenced ? 0 : patience.lockDelaySeconds;
+  const delay = timing.fenced ? 0 : timing.lockDelaySeconds;
   if (lease.holder !== undefined) {
     // A missing duration defaults to the resource's. It must never be treated as expired.
-    const term = lease.durationSeconds ?? patience.durationSeconds;
+    const term = lease.durationSeconds ?? timing.durationSeconds;
     return after(observation.since, (term + delay) * 1000);
   }
-  if (clean || patience.fenced) return observation.since;
-  return after(observation.since, (patience.durationSeconds + delay) * 1000);
+  if (clean || timing.fenced) return observation.since;
+  return after(observation.since, (timing.durationSeconds + delay) * 1000);
 };

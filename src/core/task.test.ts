@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { HolderId } from "./lease.ts";
 import {
-  attemptsKept,
+  maxRecordedAttempts,
   hasEnded,
   isWorking,
   newTask,
@@ -61,7 +61,7 @@ const decided = (choice: TaskChoice): TaskMessage => ({
 const retry = decided({ action: "retry", fromStart: false });
 const cancel = decided({ action: "cancel" });
 
-const said = (by: number, holds = true) => ({ speaker: { owner: owner(by), holds } });
+const sentBy = (by: number, holds = true) => ({ speaker: { owner: owner(by), holds } });
 
 /** Applies a message that must change the task. */
 const taken = (task: Task, message: TaskMessage): Task => {
@@ -71,7 +71,7 @@ const taken = (task: Task, message: TaskMessage): Task => {
 };
 const after = (...messages: TaskMessage[]): Task => messages.reduce(taken, newTask);
 
-const textOf = (step: TaskStep): string => (step.outcome === "changed" ? step.task.state : step.outcome);
+const formatStep = (step: TaskStep): string => (step.outcome === "changed" ? step.task.state : step.outcome);
 
 describe("each message in each state", () => {
   const inState: Record<TaskState, Task> = {
@@ -114,8 +114,8 @@ describe("each message in each state", () => {
     moved: (task) => ended(of(task), "Moved"),
     "ended, outcome unknown": (task) => ended(of(task), "Unknown"),
     "succeeded, with an unknown effect": (task) => ended(of(task), "Succeeded", { openEffects: 1 }),
-    "reports that it succeeded, lease lost": () => ended(5, "Succeeded", said(5, false)),
-    "reports that it moved, lease lost": () => ended(5, "Moved", said(5, false)),
+    "reports that it succeeded, lease lost": () => ended(5, "Succeeded", sentBy(5, false)),
+    "reports that it moved, lease lost": () => ended(5, "Moved", sentBy(5, false)),
     cancel: () => cancel,
     retry: () => retry,
     reconcile: () => decided({ action: "reconcile", outcome: "Succeeded" }),
@@ -153,7 +153,7 @@ describe("each message in each state", () => {
     const found = taskStates.map((state) => {
       const message = messages[name]?.(inState[state]);
       if (message === undefined) throw new Error(`no message ${name}`);
-      return textOf(stepTask(inState[state], message, now));
+      return formatStep(stepTask(inState[state], message, now));
     });
     expect(found).toEqual(expected);
   });
@@ -164,7 +164,7 @@ describe("each message in each state", () => {
 
 test("rejects a superseded attempt's own outcome report, and ignores the controller's", () => {
   const task = after(begun(1), begun(2));
-  const late = stepTask(task, ended(1, "Succeeded", said(1)), now);
+  const late = stepTask(task, ended(1, "Succeeded", sentBy(1)), now);
   expect(late).toMatchObject({
     outcome: "stale",
     task: { state: "Leased", refusals: 1, attempts: [{ refusals: 1, end: { outcome: "Moved" } }, {}] },
@@ -174,7 +174,7 @@ test("rejects a superseded attempt's own outcome report, and ignores the control
 
 test("rejects an outcome from a non-holder or an unknown attempt", () => {
   const task = after(begun(1));
-  expect(stepTask(task, ended(1, "Moved", said(7, false)), now).outcome).toBe("refused");
+  expect(stepTask(task, ended(1, "Moved", sentBy(7, false)), now).outcome).toBe("refused");
   expect(stepTask(task, ended("job-9", "Failed"), now).outcome).toBe("refused");
 });
 
@@ -194,7 +194,7 @@ test("does not count twenty moved attempts as failures, and keeps the last ten",
   const task = after(...moves);
   expect(task).toMatchObject({ state: "Pending", failures: 0, attemptsStarted: 20 });
   expect(task.attempts.map(({ id }) => id)).toEqual(
-    Array.from({ length: attemptsKept }, (_, at) => `job-${at + 11}`),
+    Array.from({ length: maxRecordedAttempts }, (_, at) => `job-${at + 11}`),
   );
 });
 
@@ -278,7 +278,7 @@ test("in any message order, at most one attempt is current and final states pers
         const holds = by === leased;
         if (by === 0) return undefined;
         if (one.kind === "checkpoint") return checkpoint(by, one.sequence, holds);
-        if (one.kind === "end") return ended(by, one.outcome, said(by, holds));
+        if (one.kind === "end") return ended(by, one.outcome, sentBy(by, holds));
         // The coordinator rejects a non-holder before the message reaches the task.
         if (one.kind !== "begin" || !holds) return undefined;
         return begun(by, { newRun: one.newRun, openEffects: one.openEffects });
@@ -302,9 +302,9 @@ test("in any message order, at most one attempt is current and final states pers
         seen.add(task.state);
 
         const isAsked = message.kind === "decided" || (message.kind === "begun" && message.newRun);
-        const isAnew = isAsked && hasEnded(before);
+        const isNewRun = isAsked && hasEnded(before);
         must(
-          isAnew || !hasEnded(before) || task.state === before.state,
+          isNewRun || !hasEnded(before) || task.state === before.state,
           "a final state persists until an operator action or a new run",
         );
 
@@ -316,10 +316,10 @@ test("in any message order, at most one attempt is current and final states pers
         const current = isWorking(task) ? task.generation : open[0]?.held?.token;
         must(open.length <= 1 && open[0]?.held?.token === current, "at most one attempt is current");
         must(task.generation >= before.generation, "the generation never falls");
-        must(task.attempts.length <= attemptsKept, "few attempts are kept");
+        must(task.attempts.length <= maxRecordedAttempts, "few attempts are kept");
 
         const [sequence, last] = [task.checkpoint?.sequence ?? 0, before.checkpoint?.sequence ?? 0];
-        must(isAnew || sequence >= last, "checkpoints grow within a run");
+        must(isNewRun || sequence >= last, "checkpoints grow within a run");
       }
       expect([...broken]).toEqual([]);
     }),
@@ -344,7 +344,7 @@ describe("success reported by an attempt whose lease expired", () => {
   const moved = after(begun(5), ended(5, "Moved"), planned("job-6"));
 
   test("is accepted if no other attempt has taken over", () => {
-    const done = stepTask(moved, ended(5, "Succeeded", said(5)), now);
+    const done = stepTask(moved, ended(5, "Succeeded", sentBy(5)), now);
     expect(done).toMatchObject({ outcome: "changed", task: { state: "Succeeded" } });
   });
 
@@ -356,18 +356,18 @@ describe("success reported by an attempt whose lease expired", () => {
     (_name, ...messages) => {
       const anew = [...messages, retry].reduce(taken, moved);
       const last = Number(anew.generation);
-      expect(stepTask(anew, ended(last, "Succeeded", said(last)), now).outcome).toBe("stale");
+      expect(stepTask(anew, ended(last, "Succeeded", sentBy(last)), now).outcome).toBe("stale");
       const next = [begun(9), ended(9, "Moved")].reduce(taken, anew);
-      expect(stepTask(next, ended(9, "Succeeded", said(9)), now)).toMatchObject({
+      expect(stepTask(next, ended(9, "Succeeded", sentBy(9)), now)).toMatchObject({
         task: { state: "Succeeded" },
       });
     },
   );
 
   test("is rejected once the attempt is no longer the holder or another has started", () => {
-    expect(stepTask(moved, ended(5, "Succeeded", said(5, false)), now).outcome).toBe("stale");
+    expect(stepTask(moved, ended(5, "Succeeded", sentBy(5, false)), now).outcome).toBe("stale");
     const taken = stepTask(moved, begun(6), now);
     if (taken.outcome !== "changed") throw new Error(taken.outcome);
-    expect(stepTask(taken.task, ended(5, "Succeeded", said(5)), now).outcome).toBe("stale");
+    expect(stepTask(taken.task, ended(5, "Succeeded", sentBy(5)), now).outcome).toBe("stale");
   });
 });

@@ -76,7 +76,7 @@ export interface TaskHolder {
 }
 
 /** The attempt that sent a message itself. Unlike the controller, it is notified if the message is stale. */
-export interface Speaker {
+export interface AttemptSender {
   owner: HolderId;
   /** Whether the sender holds the Lease with this token. */
   holds: boolean;
@@ -137,7 +137,7 @@ export interface Block {
 }
 
 /** The number of attempts kept in the status. */
-export const attemptsKept = 10;
+export const maxRecordedAttempts = 10;
 
 export const newTask: Task = {
   state: "Pending",
@@ -186,14 +186,14 @@ export type TaskMessage =
       AttemptEvidence)
   /** The controller observed the attempt's application running. */
   | { kind: "working"; token: Token }
-  | ({ kind: "checkpoint"; speaker: Speaker } & Checkpoint)
+  | ({ kind: "checkpoint"; speaker: AttemptSender } & Checkpoint)
   | ({
       kind: "ended";
       id: string;
       /** Omitted if the attempt never held the resource. */
       token?: Token | undefined;
       /** Omitted if the controller derived the outcome from the Job. */
-      speaker?: Speaker | undefined;
+      speaker?: AttemptSender | undefined;
     } & AttemptEnd &
       AttemptEvidence &
       AttemptLimits)
@@ -223,7 +223,7 @@ export const hasEnded = ({ state }: Task): boolean =>
 const withAttempt = (task: Task, attempt: TaskAttempt): Task => ({
   ...task,
   attemptsStarted: task.attemptsStarted + 1,
-  attempts: [...task.attempts, attempt].slice(-attemptsKept),
+  attempts: [...task.attempts, attempt].slice(-maxRecordedAttempts),
 });
 
 const replaced = (task: Task, index: number, change: Partial<TaskAttempt>): Task => {

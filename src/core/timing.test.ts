@@ -11,8 +11,8 @@ describe("lease timing validation", () => {
   ];
   for (const [durationSeconds, renewIntervalSeconds, problem] of cases)
     it(`${durationSeconds} s with a renewal every ${renewIntervalSeconds} s: ${problem ?? "fine"}`, () => {
-      const said = timingProblem({ durationSeconds, renewIntervalSeconds });
-      expect(said ?? "").toMatch(problem ?? /^$/);
+      const message = timingProblem({ durationSeconds, renewIntervalSeconds });
+      expect(message ?? "").toMatch(problem ?? /^$/);
     });
 
   it("the default interval is valid for every allowed duration", () => {

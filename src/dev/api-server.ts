@@ -5,7 +5,7 @@ import type { HttpsApp } from "../runtime/http/server.ts";
 
 const methods = ["GET", "POST", "PUT", "PATCH", "DELETE"] as const;
 
-const requestOf = ({ method, url, body, headers }: FastifyRequest): HttpRequest => ({
+const toHttpRequest = ({ method, url, body, headers }: FastifyRequest): HttpRequest => ({
   method: methods.find((known) => known === method) ?? "GET",
   path: url,
   body: typeof body === "string" && body !== "" ? body : undefined,
@@ -17,7 +17,7 @@ const requestOf = ({ method, url, body, headers }: FastifyRequest): HttpRequest 
 const sendLines = async (request: FastifyRequest, reply: FastifyReply, transport: Transport) => {
   const gone = new AbortController();
   reply.raw.on("close", () => gone.abort());
-  const { status, headers, lines } = await transport.open(requestOf(request), gone.signal);
+  const { status, headers, lines } = await transport.open(toHttpRequest(request), gone.signal);
   reply.hijack();
   reply.raw.writeHead(status, headers);
   reply.raw.flushHeaders();
@@ -42,7 +42,7 @@ export const addKubeRoutes = (app: HttpsApp, transport: Transport): void => {
         async handler(request, reply) {
           const { watch } = request.query as Record<string, string>;
           if (watch === "true" || watch === "1") return sendLines(request, reply, transport);
-          const { status, headers, body } = await transport.request(requestOf(request));
+          const { status, headers, body } = await transport.request(toHttpRequest(request));
           return reply.code(status).headers(headers).send(body);
         },
       });

@@ -10,14 +10,14 @@ import { messageOf } from "../core/message.ts";
 import { keyOf } from "../kube/leases.ts";
 import { shellWord } from "../postgres/sql.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
-import { devFolder, findDev } from "../runtime/dev-server.ts";
+import { devDirectory, findDev } from "../runtime/dev-server.ts";
 import type { ProcessLike } from "../runtime/lifecycle.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
-import { type FolderClaim, claimFolder } from "./claim.ts";
+import { type DirectoryLock, lockDirectory } from "./claim.ts";
 import { prepareDatabase, resolveDatabase } from "./database.ts";
 import { readManifests } from "./manifests.ts";
 import { type Postgres, startPostgres } from "./postgres.ts";
-import { machineFolders } from "./programs.ts";
+import { listBinDirectories } from "./programs.ts";
 import { type Dev, type DevEvent, runServer } from "./server.ts";
 
 export interface DevDeps {
@@ -29,16 +29,16 @@ export interface DevDeps {
   process: ProcessLike & { readonly pid: number; cwd(): string };
 }
 
-const wholeNumber = (flag: string, text: string, least: number, most: number): number => {
+const parseInteger = (flag: string, text: string, min: number, max: number): number => {
   const value = Number(text);
-  if (Number.isInteger(value) && value >= least && value <= most && text.trim() !== "") return value;
-  throw new CliError("usage", `${flag} ${text}: expected an integer from ${least} to ${most}`);
+  if (Number.isInteger(value) && value >= min && value <= max && text.trim() !== "") return value;
+  throw new CliError("usage", `${flag} ${text}: expected an integer from ${min} to ${max}`);
 };
 
-const manifestsOf = (flags: DevFlags, say: (text: string) => void) =>
+const loadManifests = (flags: DevFlags, writeText: (text: string) => void) =>
   (flags.file ?? []).flatMap((file) => {
-    const { taken, left } = readManifests(file, flags);
-    if (left.length > 0) say(`${file}: skipped kinds that need a cluster: ${left.join(", ")}\n`);
+    const { taken, skipped: left } = readManifests(file, flags);
+    if (left.length > 0) writeText(`${file}: skipped kinds that need a cluster: ${left.join(", ")}\n`);
     return taken;
   });
 
@@ -58,13 +58,13 @@ interface BannerParts {
 
 const banner = (
   { found: dev, services }: Pick<Dev, "found" | "services">,
-  { folder, keep, postgres, resource, paint, command, elsewhere, namesCluster }: BannerParts,
+  { folder: directory, keep, postgres, resource, paint, command, elsewhere, namesCluster }: BannerParts,
 ): string => {
-  const isForgetful = services.length > 0 && dev.databaseUrlFile === undefined;
-  const life =
+  const hasVolatileLedger = services.length > 0 && dev.databaseUrlFile === undefined;
+  const persistence =
     keep === undefined
       ? "state is in memory and is lost on exit"
-      : `state is saved in ${keep}${isForgetful ? ", except the side-effect ledger (add --postgres to save it)" : ""}`;
+      : `state is saved in ${keep}${hasVolatileLedger ? ", except the side-effect ledger (add --postgres to save it)" : ""}`;
   const facts = [
     ["coordinator", dev.server],
     ...services.map((name) => {
@@ -77,7 +77,7 @@ const banner = (
     ]) ?? [["database", "none (using the in-memory scratch boundary)"]]),
     ...(dev.databaseUrlFile === undefined ? [] : [["database URL", dev.databaseUrlFile]]),
     ...(postgres === undefined ? [] : [["PostgreSQL", postgres.name]]),
-    ["files", folder],
+    ["files", directory],
   ];
   const { databaseUrlFile } = dev;
   const hold = (name: string): string => {
@@ -89,7 +89,7 @@ const banner = (
   };
   const table = shellWord(`create table "${resource.split("/")[1]}" (id int primary key, packed_by text)`);
   const commands = [
-    ...(elsewhere ? [`export FENCELINE_DEV=${shellWord(folder)}`] : []),
+    ...(elsewhere ? [`export FENCELINE_DEV=${shellWord(directory)}`] : []),
     ...(namesCluster ? ["unset KUBECONFIG   # otherwise commands use that cluster"] : []),
     ...(databaseUrlFile === undefined ? [] : [`psql "$(cat ${shellWord(databaseUrlFile)})" -c ${table}`]),
     hold("alice"),
@@ -98,7 +98,7 @@ const banner = (
     `${command} get`,
   ];
   return [
-    `${paint("bold", "Fenceline for development")}: ${life}. Not for production.\n\n`,
+    `${paint("bold", "Fenceline for development")}: ${persistence}. Not for production.\n\n`,
     columns(facts, "  "),
     "\nIn other terminals:\n\n",
     ...commands.map((text) => `  ${paint("cyan", text)}\n`),
@@ -107,35 +107,35 @@ const banner = (
 };
 
 /** Removes the directory and its `.fenceline` parent if they are empty. */
-const removeEmpty = (folder: string): void => {
+const removeEmpty = (directory: string): void => {
   try {
-    rmdirSync(folder);
-    if (path.basename(path.dirname(folder)) === ".fenceline") rmdirSync(path.dirname(folder));
+    rmdirSync(directory);
+    if (path.basename(path.dirname(directory)) === ".fenceline") rmdirSync(path.dirname(directory));
   } catch {
     // The directory is still in use.
   }
 };
 
 /** How long to wait for another instance that is still starting. */
-const startMs = 30_000;
+const startupTimeoutMs = 30_000;
 
 /** Locks the directory. If an instance is already running, prints its address and returns undefined. */
-const claimOrShow = async (
+const lockOrPrintRunning = async (
   flags: DevFlags,
-  folder: string,
+  directory: string,
   { env, stdout, clock }: DevDeps,
-): Promise<FolderClaim | undefined> => {
-  const claim = claimFolder(folder);
-  if (claim.other === undefined) return claim;
+): Promise<DirectoryLock | undefined> => {
+  const claim = lockDirectory(directory);
+  if (claim.ownerPid === undefined) return claim;
   let found = findDev(env);
-  for (let waited = 0; found === undefined && waited < startMs; waited += 50) {
+  for (let waited = 0; found === undefined && waited < startupTimeoutMs; waited += 50) {
     await clock.sleep(50);
     found = findDev(env);
   }
   if (found === undefined)
     throw new CliError(
       "busy",
-      `process ${claim.other} has locked ${folder} but is not serving: stop it, or remove the pid file there`,
+      `process ${claim.ownerPid} has locked ${directory} but is not serving: stop it, or remove the pid file there`,
     );
   const runs = `fenceline dev is already running at ${found.server} (process ${found.pid})`;
   const beside = "To start a second instance: FENCELINE_DEV=<directory> fenceline dev";
@@ -155,48 +155,50 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
   if (output !== undefined && !json) throw new CliError("usage", `-o ${output}: only json is supported`);
   if (databaseUrlFile !== undefined && flags.postgres === true)
     throw new CliError("usage", "use either --postgres or --database-url-file");
-  const port = wholeNumber("--port", flags.port, 0, 65_535);
-  const leaseSeconds = wholeNumber("--lease", flags.lease, 3, 3600);
-  const folder = devFolder(env);
-  if (folder === undefined)
+  const port = parseInteger("--port", flags.port, 0, 65_535);
+  const leaseSeconds = parseInteger("--lease", flags.lease, 3, 3600);
+  const directory = devDirectory(env);
+  if (directory === undefined)
     throw new CliError("usage", "HOME is not set: set FENCELINE_DEV to a directory for the connection files");
-  const say = (text: string): void => void stdout.write(text);
-  const line = (value: object): void => say(`${JSON.stringify(value)}\n`);
-  const manifests = manifestsOf(flags, json ? () => {} : say);
+  const writeText = (text: string): void => void stdout.write(text);
+  const line = (value: object): void => writeText(`${JSON.stringify(value)}\n`);
+  const manifests = loadManifests(flags, json ? () => {} : writeText);
   const profiles = await readProfiles(flags.profiles).catch((error: unknown) => {
     throw new CliError("usage", `--profiles: ${messageOf(error)}`);
   });
   let database = databaseUrlFile === undefined ? undefined : await resolveDatabase(databaseUrlFile, deps);
 
-  const claim = await claimOrShow(flags, folder, deps);
+  const claim = await lockOrPrintRunning(flags, directory, deps);
   if (claim === undefined) return;
   const paint = paintFor(stdout, env);
   const print = ({ type, reason, resource, note }: DevEvent): void => {
     const colour = type === "Warning" ? "yellow" : "green";
     const time = `${formatMicroTime(clock.wall()).slice(11, 19)}Z`;
-    say(`${paint("dim", time)}  ${paint(colour, reason.padEnd(20))}  ${resource}: ${printable(note)}\n`);
+    writeText(
+      `${paint("dim", time)}  ${paint(colour, reason.padEnd(20))}  ${resource}: ${printable(note)}\n`,
+    );
   };
   const interrupted = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => interrupted.abort());
   // Cleans up on startup failure as well as on shutdown.
-  await using begun = new AsyncDisposableStack();
-  begun.defer(() => {
+  await using cleanup = new AsyncDisposableStack();
+  cleanup.defer(() => {
     claim.end();
-    removeEmpty(folder);
+    removeEmpty(directory);
   });
   try {
-    const [folders, from] = [machineFolders(env["PATH"]), [process.cwd(), import.meta.dirname]];
+    const [folders, from] = [listBinDirectories(env["PATH"]), [process.cwd(), import.meta.dirname]];
     const postgres =
       flags.postgres === true
         ? await startPostgres({ folders, from, keep, clock, random, signal: interrupted.signal })
         : undefined;
     if (postgres !== undefined) {
-      begun.defer(() => postgres.stop());
+      cleanup.defer(() => postgres.stop());
       database = await prepareDatabase(postgres, clock);
     }
     interrupted.signal.throwIfAborted();
     const options = {
-      folder,
+      folder: directory,
       port,
       leaseSeconds,
       keep,
@@ -208,7 +210,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
       process,
     };
     const dev = await runServer({ ...options, onEvent: json ? line : print });
-    const rest = begun.move();
+    const rest = cleanup.move();
     dev.onStop("database", 10_000, () => rest.disposeAsync());
     // A signal arrived before the server installed its own handlers.
     if (interrupted.signal.aborted) return await dev.stop();
@@ -220,9 +222,9 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
         .map(({ metadata }) => keyOf(metadata))
         .find((name) => !dev.services.includes(name));
       const command = env["npm_command"] === "exec" ? "npx fenceline" : "fenceline";
-      say(
+      writeText(
         banner(dev, {
-          folder,
+          folder: directory,
           keep,
           postgres,
           resource: declared ?? "shop/orders",
@@ -235,7 +237,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
     }
   } catch (error) {
     if (!interrupted.signal.aborted) throw error;
-    await begun.disposeAsync();
+    await cleanup.disposeAsync();
     process.exit(130);
   }
 };

@@ -13,7 +13,7 @@ import type { Gateway } from "../gateway/http.ts";
 import { addLedgerRoutes } from "../gateway/ledger-routes.ts";
 import type { GatewaySpec } from "../gateway/profiles.ts";
 import { makeMemoryLedger } from "../ledger/memory.ts";
-import { type Ledger, type LedgerEntry, standingOf } from "../ledger/port.ts";
+import { type Ledger, type LedgerEntry, withExpiredClaim } from "../ledger/port.ts";
 import { makePostgresLedger } from "../ledger/postgres.ts";
 import { effectRecord } from "../ledger/record.ts";
 import { openDatabase } from "../postgres/database.ts";
@@ -100,7 +100,7 @@ export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEff
         async openEffects() {
           const open = await ledger.list({ resource, open: true });
           const count = (state: string): number =>
-            open.filter((entry) => standingOf(entry).state === state).length;
+            open.filter((entry) => withExpiredClaim(entry).state === state).length;
           return { open: open.length, sent: count("sent"), unknown: count("unknown") };
         },
         async taskActivity() {
@@ -109,7 +109,7 @@ export const openDevEffects = async (options: DevEffectsOptions): Promise<DevEff
             .filter(({ effect }) => effect.state !== "intended")
             .map((entry) => ({
               tokens: entry.effect.sends.map((send) => send.token),
-              inFlight: standingOf(entry).state === "sent",
+              inFlight: withExpiredClaim(entry).state === "sent",
               resendable: (entry.firstSentMs ?? Infinity) < (entry.effect.sends.at(-1)?.resendForMs ?? 0),
             }));
           return { effects, checkpointTokens: [] };

@@ -30,7 +30,7 @@ interface DevAttempt {
 }
 
 /** A holder affected by a fault. */
-export interface Met {
+export interface AffectedHolder {
   resource: string;
   /** The holder's label, or else its attempt ID. */
   name: string;
@@ -41,15 +41,15 @@ export interface Faults {
    * Applies a fault to a holder, identified by its label or by the `namespace/name` it holds.
    * @throws if no holder matches; the message lists the candidates.
    */
-  inject(fault: DevFault, holder: string): Promise<Met[]>;
+  inject(fault: DevFault, holder: string): Promise<AffectedHolder[]>;
 }
 
 /** Maximum number of tracked attempts. */
-const remembered = 1000;
+const maxAttempts = 1000;
 
-const textOf = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);
+const asString = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);
 
-const breakOff = ({ raw }: FastifyRequest): void => void raw.socket.destroy();
+const dropConnection = ({ raw }: FastifyRequest): void => void raw.socket.destroy();
 
 /** Adds hooks that intercept every holder request. */
 export const addFaults = (
@@ -60,16 +60,16 @@ export const addFaults = (
   const leases = makeLeases(client);
 
   /** Finds the attempt behind a lease or task request. */
-  const callOf = (request: FastifyRequest): { verb: string; attempt: DevAttempt } | undefined => {
+  const trackCall = (request: FastifyRequest): { verb: string; attempt: DevAttempt } | undefined => {
     const verb = /\/:name\/([a-z]+)$/.exec(request.routeOptions.url ?? "")?.[1];
     const body = (request.body ?? {}) as Record<string, unknown>;
-    const id = textOf(body["attempt"]);
+    const id = asString(body["attempt"]);
     if (verb === undefined || id === undefined) return undefined;
     const { namespace = "", name = "" } = request.params as Record<string, string>;
     const attempt = attempts.get(id) ?? {
       id,
       resource: { namespace, name },
-      label: textOf(body["label"]),
+      label: asString(body["label"]),
       term: undefined,
       fault: undefined,
       losesAnswer: false,
@@ -79,17 +79,17 @@ export const addFaults = (
     attempts.delete(id);
     attempts.set(id, attempt);
     const [oldest] = attempts.keys();
-    if (attempts.size > remembered && oldest !== undefined) attempts.delete(oldest);
+    if (attempts.size > maxAttempts && oldest !== undefined) attempts.delete(oldest);
     return { verb, attempt };
   };
 
   app.addHook("preHandler", async (request, reply) => {
-    const call = callOf(request);
+    const call = trackCall(request);
     if (call === undefined) return undefined;
     const { verb, attempt } = call;
     attempt.open.add(request);
     if (attempt.fault === "cut") {
-      breakOff(request);
+      dropConnection(request);
       return reply.hijack();
     }
     if (attempt.fault === "pause" && verb === "renew") return reply.send(attempt.term);
@@ -98,13 +98,13 @@ export const addFaults = (
   });
 
   app.addHook("onSend", async (request: FastifyRequest, reply: FastifyReply, payload: unknown) => {
-    const call = callOf(request);
+    const call = trackCall(request);
     if (call === undefined) return payload;
     const { verb, attempt } = call;
     attempt.open.delete(request);
     if (attempt.losesAnswer) {
       attempt.losesAnswer = false;
-      breakOff(request);
+      dropConnection(request);
     } else if (reply.statusCode === 200 && (verb === "acquire" || verb === "renew")) {
       const { leaseDurationMs, renewAfterMs } = JSON.parse(String(payload)) as Term;
       attempt.term = { leaseDurationMs, renewAfterMs };
@@ -113,18 +113,18 @@ export const addFaults = (
   });
 
   /** Reads the current holder's attempt ID from the Lease. */
-  const holderOf = async (resource: ResourceName): Promise<string | undefined> => {
+  const readHolder = async (resource: ResourceName): Promise<string | undefined> => {
     const lease = await leases.get(resource);
     return lease?.view.holder === undefined ? undefined : attemptOf(lease.view.holder);
   };
 
   const held = async (): Promise<DevAttempt[]> => {
     const known = [...attempts.values()];
-    const holders = await Promise.all(known.map(({ resource }) => holderOf(resource)));
+    const holders = await Promise.all(known.map(({ resource }) => readHolder(resource)));
     return known.filter(({ id }, at) => holders[at] === id);
   };
 
-  const isCalled = (name: string) => (attempt: DevAttempt) =>
+  const matchesName = (name: string) => (attempt: DevAttempt) =>
     [attempt.label, attempt.id, keyOf(attempt.resource)].includes(name);
 
   const nameOf = ({ label, id }: DevAttempt) => label ?? id;
@@ -144,7 +144,7 @@ export const addFaults = (
         return;
       case "cut":
         attempt.fault = fault;
-        for (const request of attempt.open) breakOff(request);
+        for (const request of attempt.open) dropConnection(request);
         return;
       case "resume":
         attempt.fault = undefined;
@@ -159,20 +159,20 @@ export const addFaults = (
 
   return {
     async inject(fault, holder) {
-      const among =
+      const candidates =
         fault === "resume"
           ? [...attempts.values()].filter((attempt) => attempt.fault !== undefined)
           : await held();
-      const meant = among.filter(isCalled(holder));
-      if (meant.length === 0) {
-        const there = among.map((one) => `${nameOf(one)} (${keyOf(one.resource)})`).join(", ");
-        const nobody = fault === "resume" ? "no holder is paused or cut" : "no lease is held";
+      const targets = candidates.filter(matchesName(holder));
+      if (targets.length === 0) {
+        const there = candidates.map((one) => `${nameOf(one)} (${keyOf(one.resource)})`).join(", ");
+        const noCandidates = fault === "resume" ? "no holder is paused or cut" : "no lease is held";
         throw new Error(
-          `cannot apply ${fault}: holder ${holder} not found; ${there === "" ? nobody : `available: ${there}`}`,
+          `cannot apply ${fault}: holder ${holder} not found; ${there === "" ? noCandidates : `available: ${there}`}`,
         );
       }
-      await Promise.all(meant.map((attempt) => apply(fault, attempt)));
-      return meant.map((attempt) => ({ resource: keyOf(attempt.resource), name: nameOf(attempt) }));
+      await Promise.all(targets.map((attempt) => apply(fault, attempt)));
+      return targets.map((attempt) => ({ resource: keyOf(attempt.resource), name: nameOf(attempt) }));
     },
   };
 };

@@ -3,7 +3,7 @@ import { appendFileSync, readFileSync, renameSync, writeFileSync } from "node:fs
 import path from "node:path";
 import type { Commit, Snapshot } from "./memapi/history.ts";
 import type { Stored } from "./memapi/objects.ts";
-import { claimFolder, type FolderClaim } from "./claim.ts";
+import { lockDirectory, type DirectoryLock } from "./claim.ts";
 import { messageOf } from "../core/message.ts";
 
 interface Line {
@@ -36,9 +36,9 @@ const readLines = (file: string): Line[] => {
   return whole.filter((line) => line !== "").map((line) => JSON.parse(line) as Line);
 };
 
-const claimed = (folder: string): FolderClaim => {
+const lockJournal = (folder: string): DirectoryLock => {
   try {
-    return claimFolder(folder);
+    return lockDirectory(folder);
   } catch (error) {
     throw new Error(`cannot use --keep ${folder}: ${messageOf(error)}: use another directory`, {
       cause: error,
@@ -49,7 +49,7 @@ const claimed = (folder: string): FolderClaim => {
 /** @throws if the directory is unusable or locked, or the journal is corrupt. */
 export const openJournal = (folder: string): Journal => {
   const file = path.join(folder, fileName);
-  const { other } = claimed(folder);
+  const { ownerPid: other } = lockJournal(folder);
   if (other !== undefined)
     throw new Error(`--keep ${folder} is in use by process ${other}: stop it, or use another directory`);
   const tables = new Map<string, Map<string, Stored>>();
@@ -70,16 +70,16 @@ export const openJournal = (folder: string): Journal => {
     else table.set(line.key, line.object);
     revision = line.revision;
   }
-  const lineOf = (line: Line): string => `${JSON.stringify(line)}\n`;
+  const formatLine = (line: Line): string => `${JSON.stringify(line)}\n`;
   const kept = [...tables].flatMap(([resource, objects]) =>
-    [...objects].map(([key, object]) => lineOf({ revision, resource, key, object })),
+    [...objects].map(([key, object]) => formatLine({ revision, resource, key, object })),
   );
   writeFileSync(`${file}.new`, kept.join(""), { mode: 0o600 });
   renameSync(`${file}.new`, file);
   return {
     past: past.length === 0 ? undefined : { revision, compacted: revision, tables, commits: [] },
     add({ revision, resource, key, now }) {
-      appendFileSync(file, lineOf({ revision, resource, key, object: now ?? null }));
+      appendFileSync(file, formatLine({ revision, resource, key, object: now ?? null }));
     },
   };
 };

@@ -18,7 +18,7 @@ export interface Manifest {
 export interface Manifests {
   taken: Manifest[];
   /** Kinds that were skipped, each once. */
-  left: string[];
+  skipped: string[];
 }
 
 const ignored = (names: string) =>
@@ -145,5 +145,5 @@ export const readManifests = (
     }
   }
   if (taken.length + left.size === 0) throw new CliError("failed", `-f ${source}: no manifests found`);
-  return { taken, left: [...left] };
+  return { taken, skipped: [...left] };
 };

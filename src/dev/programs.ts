@@ -16,7 +16,7 @@ import path from "node:path";
 export const suffix = process.platform === "win32" ? ".exe" : "";
 
 /** Locations outside PATH used by Debian, PostgreSQL's RPMs and Homebrew. */
-const usualFolders = [
+const standardDirectories = [
   "/usr/lib/postgresql/*/bin",
   "/usr/pgsql-*/bin",
   "/opt/homebrew/opt/postgresql*/bin",
@@ -24,9 +24,9 @@ const usualFolders = [
 ];
 
 /** Candidate directories: PATH first, then the usual locations, newest version first. */
-export const machineFolders = (searchPath = ""): string[] => [
+export const listBinDirectories = (searchPath = ""): string[] => [
   ...searchPath.split(path.delimiter).filter((folder) => path.isAbsolute(folder)),
-  ...globSync(usualFolders).toSorted((a, b) => b.localeCompare(a, "en", { numeric: true })),
+  ...globSync(standardDirectories).toSorted((a, b) => b.localeCompare(a, "en", { numeric: true })),
 ];
 
 export interface Programs {
@@ -41,12 +41,12 @@ export const findPrograms = (
   major?: string,
 ): Programs | undefined => {
   for (const folder of folders.filter((one) => existsSync(path.join(one, `initdb${suffix}`)))) {
-    const asked = spawnSync(path.join(folder, `postgres${suffix}`), ["--version"], {
+    const result = spawnSync(path.join(folder, `postgres${suffix}`), ["--version"], {
       ...as,
       cwd: folder,
       encoding: "utf8",
     });
-    const [, version = "", found] = /\(PostgreSQL\) ((\d+)\S*)/.exec(asked.stdout ?? "") ?? [];
+    const [, version = "", found] = /\(PostgreSQL\) ((\d+)\S*)/.exec(result.stdout ?? "") ?? [];
     if (major === undefined ? Number(found) >= 14 : found === major) return { folder, version };
   }
   return undefined;
@@ -65,28 +65,28 @@ interface Link {
 export const unpackPostgres = (packageFolder: string, into: string): string => {
   const programs = path.join(into, "native/bin");
   if (existsSync(programs)) return programs;
-  const making = `${into}.${process.pid}`;
-  rmSync(making, { recursive: true, force: true });
-  mkdirSync(making, { recursive: true, mode: 0o755 });
+  const staging = `${into}.${process.pid}`;
+  rmSync(staging, { recursive: true, force: true });
+  mkdirSync(staging, { recursive: true, mode: 0o755 });
   // Override a restrictive umask.
-  chmodSync(making, 0o755);
+  chmodSync(staging, 0o755);
   // If the install script ran, its links must stay relative: the server's user may be unable to read the package.
-  cpSync(path.join(packageFolder, "native"), path.join(making, "native"), {
+  cpSync(path.join(packageFolder, "native"), path.join(staging, "native"), {
     recursive: true,
     verbatimSymlinks: true,
   });
-  const links = path.join(making, "native/pg-symlinks.json");
+  const links = path.join(staging, "native/pg-symlinks.json");
   // Windows packages have no symlinks.
   const wanted = existsSync(links) ? (JSON.parse(readFileSync(links, "utf8")) as Link[]) : [];
   for (const { source, target } of wanted) {
-    const from = path.join(making, target);
+    const from = path.join(staging, target);
     if (!existsSync(from)) symlinkSync(path.relative(path.dirname(target), source), from);
   }
   try {
-    renameSync(making, into);
+    renameSync(staging, into);
   } catch (error) {
     // Another process finished unpacking first.
-    rmSync(making, { recursive: true, force: true });
+    rmSync(staging, { recursive: true, force: true });
     if (!existsSync(programs)) throw error;
   }
   return programs;

@@ -5,7 +5,7 @@ import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
 import { apiVersion, group } from "../api/names.ts";
 import { resourceText } from "../api/text.ts";
-import { profileOf } from "../gateway/profiles.ts";
+import { resolveProfile } from "../gateway/profiles.ts";
 import { fencedResourceKind, fencedTaskKind, namespaceKind, secretKind } from "../kube/kinds.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "../kube/types.ts";
@@ -27,7 +27,7 @@ export interface DevResources {
 }
 
 /** How long to wait for a new resource to become ready. */
-const readyMs = 5_000;
+const readyTimeoutMs = 5_000;
 
 const isReady = ({ status }: FencedResource): boolean =>
   status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
@@ -52,7 +52,7 @@ const unknownField = (given: unknown, taken: unknown, at: string): string | unde
 };
 
 /** Validates a manifest's spec and applies defaults, as the API server would. */
-const specOf = <T extends { spec: object }>(
+const parseSpec = <T extends { spec: object }>(
   kind: Kind<KubeObject & T>,
   name: ResourceName,
   manifest: object,
@@ -71,17 +71,17 @@ const checkBoundary = ({ boundary }: FencedResource["spec"], profiles: CustomPro
   for (const [type, part] of Object.entries(parts))
     if ((boundary.type === type) !== (boundary[part] !== undefined))
       throw new Error(`spec.boundary.${part} and type: ${type} require each other: set both or neither`);
-  if (boundary.gateway !== undefined && profileOf(boundary.gateway, profiles) === undefined)
+  if (boundary.gateway !== undefined && resolveProfile(boundary.gateway, profiles) === undefined)
     throw new Error(
       `unknown profile ${boundary.gateway.profile}: define it with --profiles, or see docs/reference/gateway-profiles.md`,
     );
 };
 
 /** Updated to trigger reconciliation of a resource. */
-const askedAnnotation = `${group}/dev-asked`;
+const reconcileAnnotation = `${group}/dev-asked`;
 
 /** Marks generated Secrets, whose URL is refreshed on each run. */
-const madeHere = { "app.kubernetes.io/managed-by": "fenceline-dev" };
+const managedLabels = { "app.kubernetes.io/managed-by": "fenceline-dev" };
 
 /** PostgreSQL truncates longer identifiers in the same way. */
 const maxTableNameLength = 63;
@@ -110,7 +110,7 @@ export const makeDevResources = (deps: {
     const data = encode(renderLoginSecret(database, key));
     const found = await client.get(secretKind, { namespace, name });
     if (found.outcome === "absent") {
-      const metadata = { namespace, name, labels: madeHere };
+      const metadata = { namespace, name, labels: managedLabels };
       check(await client.create(secretKind, { metadata, data }), `Secret ${name}`);
     } else if (found.object.metadata.labels?.["app.kubernetes.io/managed-by"] === "fenceline-dev")
       check(
@@ -151,7 +151,7 @@ export const makeDevResources = (deps: {
   };
 
   const applyResource = async ({ namespace, name }: ResourceName, manifest: object): Promise<void> => {
-    const spec = specOf(fencedResourceKind, { namespace, name }, manifest);
+    const spec = parseSpec(fencedResourceKind, { namespace, name }, manifest);
     checkBoundary(spec, deps.profiles ?? {});
     const { secretRef, adminSecretRef } = spec.boundary.postgresql ?? {};
     for (const ref of [secretRef, adminSecretRef]) if (ref !== undefined) await ensureLogin(namespace, ref);
@@ -160,7 +160,7 @@ export const makeDevResources = (deps: {
 
   /** Drops `jobTemplate`: in development, `fenceline exec --task` runs the attempts. */
   const applyTask = async ({ namespace, name }: ResourceName, manifest: object): Promise<void> => {
-    const { jobTemplate: _, ...spec } = specOf(fencedTaskKind, { namespace, name }, manifest);
+    const { jobTemplate: _, ...spec } = parseSpec(fencedTaskKind, { namespace, name }, manifest);
     await write(fencedTaskKind, { namespace, name }, spec);
   };
 
@@ -181,8 +181,8 @@ export const makeDevResources = (deps: {
   };
 
   /** Bypasses the controller's backoff, because the user may have just created the missing table. */
-  const lookAgain = async (resource: ResourceName): Promise<void> => {
-    const annotations = { [askedAnnotation]: String(clock.wall()) };
+  const triggerReconcile = async (resource: ResourceName): Promise<void> => {
+    const annotations = { [reconcileAnnotation]: String(clock.wall()) };
     await client.patch(fencedResourceKind, resource, { metadata: { annotations } });
   };
 
@@ -202,12 +202,12 @@ export const makeDevResources = (deps: {
       if (!isName(resource)) return;
       const found = await client.get(fencedResourceKind, resource);
       if (found.outcome === "found") {
-        if (!isReady(found.object)) await lookAgain(resource);
+        if (!isReady(found.object)) await triggerReconcile(resource);
         return;
       }
       await ensureNamespace(resource.namespace);
       await applyResource(resource, { spec: undeclared(resource) });
-      const until = clock.mono() + readyMs;
+      const until = clock.mono() + readyTimeoutMs;
       for (;;) {
         const made = await client.get(fencedResourceKind, resource);
         if (made.outcome === "absent" || isReady(made.object) || clock.mono() > until) return;

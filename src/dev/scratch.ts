@@ -50,7 +50,7 @@ export const makeScratch = (): Scratch => {
     for (const listener of listeners) listener(`${namespace}/${name}`);
   };
 
-  const cellOf = (resource: string): Cell => {
+  const getCell = (resource: string): Cell => {
     const found = cells.get(resource) ?? {
       mark: noToken,
       holder: undefined,
@@ -65,7 +65,7 @@ export const makeScratch = (): Scratch => {
     return found;
   };
 
-  const judge = ({ mark }: Cell, token: Token | undefined): ScratchOutcome => {
+  const checkToken = ({ mark }: Cell, token: Token | undefined): ScratchOutcome => {
     if (token === undefined) return "missing_fencing_token";
     if (token < mark) return "stale_fencing_token";
     return token > mark || token === noToken ? "token_never_issued" : "written";
@@ -73,8 +73,8 @@ export const makeScratch = (): Scratch => {
 
   /** Checks the token and counts rejections. */
   const admit = (resource: string, token: Token | undefined): ScratchOutcome => {
-    const cell = cellOf(resource);
-    const outcome = judge(cell, token);
+    const cell = getCell(resource);
+    const outcome = checkToken(cell, token);
     if (outcome === "written") return outcome;
     cell.refused += 1;
     if (outcome === "missing_fencing_token") cell.missing += 1n;
@@ -83,8 +83,8 @@ export const makeScratch = (): Scratch => {
     return outcome;
   };
 
-  const boundaryOf = (resource: string): Boundary => {
-    const cell = cellOf(resource);
+  const makeBoundary = (resource: string): Boundary => {
+    const cell = getCell(resource);
     const raise = (token: Token, holder: HolderId | undefined): Advance => {
       if (token < cell.mark || (token === cell.mark && holder !== cell.holder))
         return { outcome: "refused", mark: cell.mark };
@@ -109,7 +109,7 @@ export const makeScratch = (): Scratch => {
         return token <= cell.mark ? { outcome: "ok" } : raise(token, holder);
       },
       verify: async () => {
-        const refuses = judge(cell, undefined) !== "written" && judge(cell, noToken) !== "written";
+        const refuses = checkToken(cell, undefined) !== "written" && checkToken(cell, noToken) !== "written";
         return refuses
           ? { outcome: "proven" }
           : { outcome: "open", message: "the boundary accepted an invalid token" };
@@ -119,30 +119,30 @@ export const makeScratch = (): Scratch => {
 
   return {
     read(resource) {
-      const { value, writtenWith, refused } = cellOf(resource);
+      const { value, writtenWith, refused } = getCell(resource);
       return { value, token: writtenWith, refused };
     },
 
     write(resource, token, value) {
       const outcome = admit(resource, token);
-      if (outcome === "written") Object.assign(cellOf(resource), { value, writtenWith: token ?? null });
+      if (outcome === "written") Object.assign(getCell(resource), { value, writtenWith: token ?? null });
       return outcome;
     },
 
     enter(resource, token) {
       const outcome = admit(resource, token);
       if (outcome === "written") return;
-      const detail = { offered: token.toString(), accepted: cellOf(resource).mark.toString() };
+      const detail = { offered: token.toString(), accepted: getCell(resource).mark.toString() };
       throw new DatabaseError("refused", outcome, sqlstates[outcome], detail);
     },
 
-    boundary: boundaryOf,
+    boundary: makeBoundary,
 
     inPlaceOf: (databases) => ({
       async driver(resource, options) {
         const reached = await databases.driver(resource, options);
         if (reached.kind === "reached" || reached.reason !== "SecretMissing") return reached;
-        const boundary = boundaryOf(`${resource.namespace}/${resource.name}`);
+        const boundary = makeBoundary(`${resource.namespace}/${resource.name}`);
         return { kind: "reached", boundary, through: "scratch" };
       },
       async watch(listener, signal) {

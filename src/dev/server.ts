@@ -80,8 +80,8 @@ const databaseSecret = "fenceline-database";
 const verbs = ["acquire", "get", "force", "reconcile"];
 
 /** Event TTL, matching the API server's default. */
-const eventMs = 3_600_000;
-const eventOf = ({ resource, before, now }: Commit): DevEvent | undefined => {
+const eventTtlMs = 3_600_000;
+const toDevEvent = ({ resource, before, now }: Commit): DevEvent | undefined => {
   if (resource !== "events.events.k8s.io/v1" || before !== undefined || now === undefined) return undefined;
   const { type, reason, note, regarding } = now as unknown as Record<"type" | "reason" | "note", string> & {
     regarding: { kind: string; namespace: string; name: string };
@@ -96,11 +96,11 @@ const eventOf = ({ resource, before, now }: Commit): DevEvent | undefined => {
 };
 
 /** Deletes expired events. */
-const forgetEvents = async (api: ReturnType<typeof makeMemApi>, clock: Clock): Promise<void> => {
+const deleteExpiredEvents = async (api: ReturnType<typeof makeMemApi>, clock: Clock): Promise<void> => {
   const transport = api.transport({ name: "events" });
   const collection = "/apis/events.k8s.io/v1/events";
   const counted = { verb: "", resource: "" };
-  const oldest = formatMicroTime(wallTime(clock.wall() - BigInt(eventMs) * 1000n));
+  const oldest = formatMicroTime(wallTime(clock.wall() - BigInt(eventTtlMs) * 1000n));
   const { body } = await transport.request({ method: "GET", path: collection, ...counted });
   const { items } = JSON.parse(body) as {
     items: { metadata: { name: string; namespace: string; creationTimestamp: string } }[];
@@ -112,7 +112,7 @@ const forgetEvents = async (api: ReturnType<typeof makeMemApi>, clock: Clock): P
   }
 };
 
-const kubeconfigOf = (server: string, ca: string, token: string): string =>
+const renderKubeconfig = (server: string, ca: string, token: string): string =>
   stringify({
     apiVersion: "v1",
     kind: "Config",
@@ -134,10 +134,10 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   const api = makeMemApi({
     clock,
     random,
-    remembers: false,
+    recordRequests: false,
     onCommit(commit) {
       journal?.add(commit);
-      const event = eventOf(commit);
+      const event = toDevEvent(commit);
       if (event !== undefined) onEvent?.(event);
     },
   });
@@ -273,7 +273,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   const files: [string, string][] = [
     [found.caFile, ca],
     [found.tokenFile, token],
-    [found.kubeconfig, kubeconfigOf(found.server, ca, token)],
+    [found.kubeconfig, renderKubeconfig(found.server, ca, token)],
     ...(own === undefined || found.databaseUrlFile === undefined
       ? []
       : renderLoginFiles(own.worker, found.databaseUrlFile)),
@@ -286,8 +286,8 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   const ending = new AbortController();
   void (async () => {
     while (!ending.signal.aborted) {
-      await forgetEvents(api, clock);
-      await clock.sleep(eventMs / 6, ending.signal).catch(() => {});
+      await deleteExpiredEvents(api, clock);
+      await clock.sleep(eventTtlMs / 6, ending.signal).catch(() => {});
     }
   })();
   serving.onStop("effects", 1_000, () => effects.close());

@@ -75,10 +75,10 @@ export const startDev = async ({
     throw new TypeError(`leaseSeconds is ${leaseSeconds}: expected an integer from 3 to 3600`);
   const manifests = files.flatMap((file) => readManifests(file).taken);
   const profiles = await readProfiles(profilesFile);
-  const folder = mkdtempSync(path.join(tmpdir(), "fenceline-dev-"));
+  const directory = mkdtempSync(path.join(tmpdir(), "fenceline-dev-"));
   const clock = makeMovableClock(systemClock);
   const dev = await runServer({
-    folder,
+    folder: directory,
     port: 0,
     leaseSeconds,
     manifests,
@@ -97,13 +97,13 @@ export const startDev = async ({
     await Promise.all([...holdings].map((holding) => holding.release()));
     for (const client of clients) client.close();
     await dev.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   };
   return {
     server: dev.found.server,
     caFile: dev.found.caFile,
     tokenFile: dev.found.tokenFile,
-    env: { FENCELINE_DEV: folder },
+    env: { FENCELINE_DEV: directory },
     connect() {
       const client = connect(dev.found);
       clients.add(client);

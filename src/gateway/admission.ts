@@ -4,7 +4,7 @@ import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import { ProblemError } from "../runtime/http/server.ts";
-import { type GatewaySpec, type Profile, profileOf } from "./profiles.ts";
+import { type GatewaySpec, type Profile, resolveProfile } from "./profiles.ts";
 import { invalid, readBaseUrl, readTarget, resourceIn, type Target } from "./request.ts";
 import type { UpstreamRequest } from "./upstream.ts";
 
@@ -25,7 +25,7 @@ export interface AdmissionDeps {
 }
 
 /** The upstream configuration of a resource. */
-export interface Behind {
+export interface ResolvedUpstream {
   /** `namespace/name`. */
   resource: string;
   spec: GatewaySpec;
@@ -34,7 +34,7 @@ export interface Behind {
   upstream: Pick<UpstreamRequest, "origin" | "path">;
 }
 
-export interface Admitted extends Behind {
+export interface AdmittedRequest extends ResolvedUpstream {
   target: Target;
   /** The authenticated user. */
   caller: string;
@@ -54,18 +54,18 @@ const isAllowed = (upstream: URL, allowed: readonly string[]): boolean =>
 
 export interface Admission {
   /** @throws ProblemError if the resource or its profile is unknown, or its upstream is not allowed. */
-  behind(resource: Target["resource"]): Behind;
+  resolveUpstream(resource: Target["resource"]): ResolvedUpstream;
   /** @throws ProblemError if the request is not admitted. */
-  admit(request: FastifyRequest): Promise<Admitted>;
+  admit(request: FastifyRequest): Promise<AdmittedRequest>;
   /** Also works for a request that was not admitted. */
   errorFormat(request: FastifyRequest): Profile["errorFormat"];
 }
 
 export const makeAdmission = (deps: AdmissionDeps): Admission => {
   /** Cached by object identity, because a changed spec is a new object. */
-  const known = new WeakMap<GatewaySpec, Behind>();
+  const known = new WeakMap<GatewaySpec, ResolvedUpstream>();
 
-  const read = (resource: string, spec: GatewaySpec): Behind => {
+  const read = (resource: string, spec: GatewaySpec): ResolvedUpstream => {
     const refusal = (...[code, detail]: Parameters<typeof problem>) =>
       new ProblemError(problem(code, detail, { resource }));
     const upstream = new URL(spec.upstream);
@@ -74,7 +74,7 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
         "forbidden",
         `${resource} uses the upstream ${upstream.origin}, which this installation does not allow: add it to the gateway's allowedUpstreams`,
       );
-    const profile = profileOf(spec, deps.profiles);
+    const profile = resolveProfile(spec, deps.profiles);
     if (profile === undefined)
       throw refusal(
         "not_ready",
@@ -88,7 +88,7 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
     };
   };
 
-  const behind: Admission["behind"] = ({ namespace, name }) => {
+  const resolveUpstream: Admission["resolveUpstream"] = ({ namespace, name }) => {
     const resource = `${namespace}/${name}`;
     const spec = deps.specOf({ namespace, name });
     if (spec === undefined)
@@ -105,10 +105,10 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
   };
 
   return {
-    behind,
+    resolveUpstream,
     errorFormat({ url }) {
       const spec = deps.specOf(resourceIn(url));
-      return spec && (known.get(spec)?.profile ?? profileOf(spec, deps.profiles))?.errorFormat;
+      return spec && (known.get(spec)?.profile ?? resolveProfile(spec, deps.profiles))?.errorFormat;
     },
     async admit(request) {
       const target = readTarget(request.raw.url ?? "");
@@ -122,7 +122,7 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
         );
       const who = await deps.authorize(caller, request.ip, target.resource, "acquire");
       if ("code" in who) throw new ProblemError(who);
-      const found = behind(target.resource);
+      const found = resolveUpstream(target.resource);
       if (found.profile.allowEncodedSlashes !== true && /%2f/i.test(target.path))
         throw invalid(
           "the path has an encoded slash: decode it, or set allowEncodedSlashes in the profile",

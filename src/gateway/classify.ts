@@ -3,9 +3,9 @@ import type { ResponseRule } from "../api/gateway-profile.ts";
 import type { SendEnd } from "../core/effect.ts";
 import { type Fields, matchesAll } from "./fields.ts";
 import type { RouteSettings } from "./profiles.ts";
-import type { UpstreamAnswer } from "./upstream.ts";
+import type { UpstreamResponse } from "./upstream.ts";
 
-type ResponseHead = Pick<UpstreamAnswer, "status" | "headers">;
+type ResponseHead = Pick<UpstreamResponse, "status" | "headers">;
 
 export interface Classification {
   end: SendEnd;

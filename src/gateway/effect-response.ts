@@ -2,23 +2,23 @@
 import type { FastifyReply } from "fastify";
 import { type ProblemCode, problem, type ProblemExtras } from "../api/problem.ts";
 import { shouldRetryHeaders } from "../api/sdk-error.ts";
-import { shown } from "../api/text.ts";
+import { sanitizeForDisplay } from "../api/text.ts";
 import { type EffectState, isDecided } from "../core/effect.ts";
 import { messageOf } from "../core/message.ts";
 import type { LedgerEntry } from "../ledger/port.ts";
 import type { EffectOutcome, Run } from "../ledger/run.ts";
 import { ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
-import type { Admitted } from "./admission.ts";
+import type { AdmittedRequest } from "./admission.ts";
 import { isStoredFailure } from "./classify.ts";
 import { rewriteLinks } from "./links.ts";
 import type { RouteSettings } from "./profiles.ts";
-import { give, type KeptAnswer, readKept, replayOf } from "./response.ts";
+import { sendBuffered, type StoredResponse, parseStoredResponse, buildReplay } from "./response.ts";
 import { leavesUnknown, type Sent } from "./send.ts";
 
 /** An effect and its outcome in this call. `sent` is undefined if this call sent nothing. */
 interface EffectResult {
-  admitted: Admitted;
+  admitted: AdmittedRequest;
   route: RouteSettings;
   run: Run;
   outcome: EffectOutcome;
@@ -44,18 +44,18 @@ const effectError = (
   extras: ProblemExtras = {},
 ) => new ProblemError(problem(code, `${resource} ${name}/${id} ${detail}`, { resource, ...extras }));
 
-const causeOf = (sent: Sent | undefined, kept: KeptAnswer | undefined): string => {
+const describeCause = (sent: Sent | undefined, kept: StoredResponse | undefined): string => {
   if (kept === undefined)
     return `no complete response arrived${sent?.failure === undefined ? "" : ` (${messageOf(sent.failure)})`}`;
   const text = kept.body !== undefined && "text" in kept.body ? kept.body.text.replaceAll(/\s+/g, " ") : "";
-  return `the provider returned ${kept.status}${sent?.isResend === true ? " to a resend" : ""}${text && ` (${shown(text, 256)})`}`;
+  return `the provider returned ${kept.status}${sent?.isResend === true ? " to a resend" : ""}${text && ` (${sanitizeForDisplay(text, 256)})`}`;
 };
 
 const unknownError = (
   reply: FastifyReply,
   { admitted, route, run, sent }: EffectResult,
   key: string,
-  stored?: KeptAnswer,
+  stored?: StoredResponse,
 ) => {
   void reply.header("fenceline-effect", "unknown");
   const kept = sent?.received?.kept ?? stored;
@@ -69,17 +69,17 @@ const unknownError = (
   return effectError(
     run,
     "effect_unknown",
-    `has an unknown outcome: ${causeOf(sent, kept)}: ${retry}look up key ${key} at the provider; see fenceline effects show ${run.resource} ${run.name}/${run.id}`,
+    `has an unknown outcome: ${describeCause(sent, kept)}: ${retry}look up key ${key} at the provider; see fenceline effects show ${run.resource} ${run.name}/${run.id}`,
     isFinal ? {} : { retryAfterMs: Number(seconds) * 1000 },
   );
 };
 
 const replay = (reply: FastifyReply, result: EffectResult, { effect }: LedgerEntry): FastifyReply => {
   const { state, sends, answer } = effect;
-  const kept = isDecided(effect) ? undefined : readKept(answer);
+  const kept = isDecided(effect) ? undefined : parseStoredResponse(answer);
   if (state === "unknown") throw unknownError(reply, result, sends.at(-1)?.key ?? "", kept);
-  const response = kept && replayOf(kept);
-  if (response !== undefined) return give(reply, rewriteLinks(result.admitted, response));
+  const response = kept && buildReplay(kept);
+  if (response !== undefined) return sendBuffered(reply, rewriteLinks(result.admitted, response));
   if (kept !== undefined) void reply.header("fenceline-body", "not kept");
   throw effectError(result.run, "effect_expired", `${withoutResponse[state]}; nothing was sent now`, {
     reason: state,
@@ -88,7 +88,7 @@ const replay = (reply: FastifyReply, result: EffectResult, { effect }: LedgerEnt
 };
 
 /** @throws ProblemError if there is no provider response to return. */
-export const answerEffect = (reply: FastifyReply, result: EffectResult, log: Logger): FastifyReply => {
+export const respondToEffect = (reply: FastifyReply, result: EffectResult, log: Logger): FastifyReply => {
   const { admitted, run, outcome, sent } = result;
   switch (outcome.outcome) {
     case "sent":
@@ -108,7 +108,7 @@ export const answerEffect = (reply: FastifyReply, result: EffectResult, log: Log
         ...(sent.end === "rejected" && shouldRetryHeaders(false)),
         "fenceline-effect": isRecorded ? "sent" : "unknown",
       };
-      return give(reply, rewriteLinks(admitted, { status, headers, body }));
+      return sendBuffered(reply, rewriteLinks(admitted, { status, headers, body }));
     }
     case "in_flight":
       throw effectError(run, "effect_in_flight", "is in flight: retry, or send Prefer: wait=30", {

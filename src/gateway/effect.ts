@@ -4,24 +4,24 @@ import type { FastifyReply } from "fastify";
 import { problem } from "../api/problem.ts";
 import { differingScope, type Effect } from "../core/effect.ts";
 import { type Answer, type Ledger, OutcomeUnknown } from "../ledger/port.ts";
-import { ledgerRefusal } from "../ledger/refusal.ts";
-import { type EffectOutcome, type Run, runEffect, type SendSighting } from "../ledger/run.ts";
+import { toLedgerRejection } from "../ledger/refusal.ts";
+import { type EffectOutcome, type Run, runEffect, type ClaimObservation } from "../ledger/run.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { messageOf } from "../core/message.ts";
-import { goneSignal, ProblemError } from "../runtime/http/server.ts";
+import { disconnectSignal, ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
 import type { GatewayMetrics } from "../runtime/metrics.ts";
-import type { Admitted } from "./admission.ts";
+import type { AdmittedRequest } from "./admission.ts";
 import { isStoredFailure } from "./classify.ts";
-import { answerEffect } from "./effect-response.ts";
+import { respondToEffect } from "./effect-response.ts";
 import type { Fields } from "./fields.ts";
-import { fingerprintOf } from "./fingerprint.ts";
-import { derivedKey, headerKey, isGeneratedKey, missingKey, scopeOf } from "./identity.ts";
-import { giveStream } from "./pass.ts";
+import { fingerprintRequest } from "./fingerprint.ts";
+import { derivedKey, headerKey, isGeneratedKey, missingKey, readScope } from "./identity.ts";
+import { sendStream } from "./pass.ts";
 import type { Probes } from "./probe.ts";
 import type { RouteSettings } from "./profiles.ts";
 import { readEffect, requestHeaders, shortName } from "./request.ts";
-import { type PassedAnswer, readKept } from "./response.ts";
+import { type StreamedResponse, parseStoredResponse } from "./response.ts";
 import { leavesUnknown, type Sent, sendOnce, storedAnswer } from "./send.ts";
 import type { Upstreams } from "./upstream.ts";
 
@@ -35,7 +35,7 @@ export interface EffectDeps {
 }
 
 interface WriteRequest {
-  admitted: Admitted;
+  admitted: AdmittedRequest;
   route: RouteSettings;
   body: Buffer;
   fields: Fields;
@@ -43,24 +43,24 @@ interface WriteRequest {
 
 export interface Effects {
   /** @throws ProblemError if there is no provider response to return. */
-  carryOut(write: WriteRequest, reply: FastifyReply): Promise<FastifyReply>;
+  execute(write: WriteRequest, reply: FastifyReply): Promise<FastifyReply>;
   settled(): Promise<void>;
 }
 
 /** A sender that has not renewed its claim for this long is presumed dead. */
 const leaseMs = 15_000;
 /** Fraction of the provider's key retention that is used, to allow for clock drift and request latency. */
-const margin = 0.9;
+const keyRetentionFactor = 0.9;
 const hourMs = 3_600_000;
 /** The metric label value. */
 const boundary = "Gateway";
 
 const hasFailedAgain = (route: RouteSettings, { sends, answer }: Effect<Answer>): boolean => {
-  const kept = readKept(answer);
+  const kept = parseStoredResponse(answer);
   return kept !== undefined && sends.at(-1)?.from === "unknown" && isStoredFailure(route, kept);
 };
 
-const idOf = async (
+const resolveEffectId = async (
   { ledger, random }: EffectDeps,
   { admitted, route, fields }: WriteRequest,
   raw: IncomingMessage,
@@ -79,7 +79,7 @@ const idOf = async (
   return derived ?? given ?? random.uuid();
 };
 
-const runOf = async (
+const buildRun = async (
   deps: EffectDeps,
   write: WriteRequest,
   raw: IncomingMessage,
@@ -91,18 +91,18 @@ const runOf = async (
   return {
     resource,
     name,
-    id: await idOf(deps, write, raw, name),
+    id: await resolveEffectId(deps, write, raw, name),
     token,
     again,
     salt: spec.keySalt,
-    honouredForMs: route.honouredSeconds * 1000 * margin,
+    honouredForMs: route.honouredSeconds * 1000 * keyRetentionFactor,
     worthResending: (effect) => !hasFailedAgain(route, effect),
     waitMs,
     leaseMs,
     keepMs: spec.retentionHours * hourMs,
     signal,
-    ...fingerprintOf(raw, target, body, fields),
-    ...(profile.scope.length > 0 && { scope: scopeOf(admitted, raw) }),
+    ...fingerprintRequest(raw, target, body, fields),
+    ...(profile.scope.length > 0 && { scope: readScope(admitted, raw) }),
   };
 };
 
@@ -121,11 +121,11 @@ const runInScope = async (
 
 export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): Effects => {
   const { ledger, clock, random, log, metrics } = deps;
-  const sightings = new Map<string, SendSighting>();
+  const sightings = new Map<string, ClaimObservation>();
   const running = new Set<Promise<unknown>>();
 
   /** Converts a ledger error into the caller's error response. */
-  const refusalOf = (error: unknown, gone: AbortSignal): unknown => {
+  const toLedgerProblem = (error: unknown, gone: AbortSignal): unknown => {
     // The caller has disconnected, so this response is never delivered.
     if (gone.aborted) return new ProblemError(problem("effect_in_flight", "the caller disconnected"));
     if (error instanceof OutcomeUnknown) {
@@ -143,25 +143,25 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
         ),
       );
     }
-    const refusal = ledgerRefusal(error);
+    const refusal = toLedgerRejection(error);
     if (refusal === undefined) return error;
     if (refusal.code === "stale_fencing_token") metrics.staleRejectionsTotal.inc({ boundary });
     return new ProblemError(problem(refusal.code, refusal.detail, { token: refusal.token }));
   };
 
   return {
-    async carryOut(write, reply) {
+    async execute(write, reply) {
       const { admitted, route, body } = write;
       const { resource, profile, upstream, to } = admitted;
       const { raw } = reply.request;
-      const gone = goneSignal(reply);
+      const gone = disconnectSignal(reply);
       if (raw.headers["fencing-token"] === undefined) metrics.missingTokenRejectionsTotal.inc({ boundary });
-      const run = await runOf(deps, write, raw, gone).catch((error: unknown) => {
-        throw refusalOf(error, gone);
+      const run = await buildRun(deps, write, raw, gone).catch((error: unknown) => {
+        throw toLedgerProblem(error, gone);
       });
       // A compressed body could not be inspected, or replayed to a caller that accepts another encoding.
       const { "accept-encoding": _, ...headers } = requestHeaders(raw);
-      const passing = Promise.withResolvers<PassedAnswer>();
+      const passing = Promise.withResolvers<StreamedResponse>();
       let sent: Sent | undefined;
       const settled = runInScope({ ledger, clock, random, sightings }, run, async (key, isResend) => {
         const keyed = { ...headers, [profile.keyHeader]: key };
@@ -189,14 +189,14 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
 
       const first = await Promise.race([settled, passing.promise]);
       if ("error" in first) {
-        if (ledgerRefusal(first.error)?.code === "stale_fencing_token")
+        if (toLedgerRejection(first.error)?.code === "stale_fencing_token")
           log.warn(
             { resource, caller: admitted.caller, token: String(run.token), traceId: reply.request.id },
             "rejected a request with a stale fencing token",
           );
-        throw refusalOf(first.error, gone);
+        throw toLedgerProblem(first.error, gone);
       }
-      if ("outcome" in first) return answerEffect(reply, { admitted, route, sent, ...first }, log);
+      if ("outcome" in first) return respondToEffect(reply, { admitted, route, sent, ...first }, log);
       void settled.then((result) => {
         const isRecorded = "outcome" in result && result.outcome.outcome === "sent";
         if (isRecorded && sent?.received !== undefined) return first.body.end(sent.received.rest);
@@ -206,7 +206,7 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
         );
         return first.body.destroy(new Error("the response was truncated"));
       });
-      return giveStream(admitted, reply, {
+      return sendStream(admitted, reply, {
         ...first,
         headers: { ...first.headers, "fenceline-effect": "sent" },
       });

@@ -1,7 +1,7 @@
 /** Digests by which the ledger detects that a key was reused for a different request. */
 import { hash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
-import { shown } from "../api/text.ts";
+import { sanitizeForDisplay } from "../api/text.ts";
 import type { Fingerprint } from "../core/effect.ts";
 import { digestOf } from "../ledger/digest.ts";
 import { fieldAt, isFormType, parseJson } from "./fields.ts";
@@ -17,7 +17,7 @@ const jsonDigest = (text: string): string | undefined => {
 };
 
 /** The content of the body, without parts that vary between identical requests. */
-const contentOf = (type: string, body: Buffer, fields: readonly string[] | undefined): unknown => {
+const canonicalContent = (type: string, body: Buffer, fields: readonly string[] | undefined): unknown => {
   if (fields !== undefined) {
     const text = body.toString("utf8");
     const isForm = isFormType(type);
@@ -26,7 +26,10 @@ const contentOf = (type: string, body: Buffer, fields: readonly string[] | undef
     return fields.map((field) => {
       const value = form.has(field) ? form.getAll(field) : fieldAt(json, field);
       if (value === undefined)
-        throw invalid(`Fenceline-Effect-Fields: the body has no ${shown(field)}`, "fenceline-effect-fields");
+        throw invalid(
+          `Fenceline-Effect-Fields: the body has no ${sanitizeForDisplay(field)}`,
+          "fenceline-effect-fields",
+        );
       return [field, value];
     });
   }
@@ -55,14 +58,14 @@ const sortedFields = (text: string): string[][] =>
     .toSorted((a, b) => Number(listName(a) > listName(b)) - Number(listName(a) < listName(b)));
 
 /** `digest` is stored in existing ledgers, and must never change. */
-export const fingerprintOf = (
+export const fingerprintRequest = (
   { method, headers }: IncomingMessage,
   { path, query }: Target,
   body: Buffer,
   fields: readonly string[] | undefined,
 ): Fingerprint => {
   const type = headers["content-type"] ?? "";
-  const content = contentOf(type, body, fields);
+  const content = canonicalContent(type, body, fields);
   const address = normalizePath(path);
   const digest = digestOf([method, address + query, content]);
   const isForm = fields === undefined && isFormType(type);

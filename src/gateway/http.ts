@@ -48,7 +48,7 @@ export const addGateway = (app: HttpsApp, deps: GatewayDeps): Gateway => {
     );
     return route.mode === "pass"
       ? passThrough(upstreams, admitted, reply, body)
-      : effects.carryOut({ admitted, route, body, fields }, reply);
+      : effects.execute({ admitted, route, body, fields }, reply);
   };
 
   void app.register(async (scope) => {
@@ -71,10 +71,10 @@ export const addGateway = (app: HttpsApp, deps: GatewayDeps): Gateway => {
 
   addLedgerRoutes(app, {
     ...deps,
-    async look(name, target, headers, by) {
-      const { profile, upstream, resource } = admission.behind(target);
+    async probeEffect(name, target, headers, by) {
+      const { profile, upstream, resource } = admission.resolveUpstream(target);
       const { probe } = profile;
-      if (probe !== undefined) return probes.look(name, { probe, upstream, headers }, by);
+      if (probe !== undefined) return probes.probeOnce(name, { probe, upstream, headers }, by);
       throw new ProblemError(
         problem(
           "invalid_request",

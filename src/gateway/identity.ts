@@ -5,9 +5,9 @@ import type { ScopeSource } from "../api/gateway-profile.ts";
 import { problem } from "../api/problem.ts";
 import { missingValue } from "../ledger/port.ts";
 import { ProblemError } from "../runtime/http/server.ts";
-import type { Admitted } from "./admission.ts";
+import type { AdmittedRequest } from "./admission.ts";
 import { type Fields, jsonFields } from "./fields.ts";
-import { invalid, shortName, single } from "./request.ts";
+import { invalid, shortName, singleHeader } from "./request.ts";
 
 /** `"K"` and `K` are one key: some clients write it as a structured field. */
 const unquoted = (text: string): string =>
@@ -18,7 +18,7 @@ const printableKey = /^[ -~]{1,255}$/;
 
 /** The key in a header. @throws ProblemError if it is malformed. */
 export const headerKey = (request: IncomingMessage, header: string): string | undefined => {
-  const text = single(request, header);
+  const text = singleHeader(request, header);
   if (text === undefined) return undefined;
   const key = unquoted(text);
   if (!printableKey.test(key))
@@ -70,14 +70,14 @@ const scopeValue = ({ header: source, pattern, claims }: ScopeSource, header: st
 };
 
 /** The values that scope the key at the provider. An absent header has the empty value. */
-export const scopeOf = (
-  { profile, upstream }: Admitted,
+export const readScope = (
+  { profile, upstream }: AdmittedRequest,
   request: IncomingMessage,
 ): Record<string, string> => {
   const scope: Record<string, string> = {};
   for (const source of profile.scope) {
     const header = source.header.toLowerCase();
-    const text = header === "host" ? upstream.origin.replace(/^.*\//, "") : single(request, header);
+    const text = header === "host" ? upstream.origin.replace(/^.*\//, "") : singleHeader(request, header);
     scope[source.name ?? header] ||=
       text === undefined ? "" : shortName(encodeURIComponent(scopeValue(source, text).toWellFormed()));
   }

@@ -6,10 +6,10 @@ import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import { paths } from "../api/http.ts";
 import { problem } from "../api/problem.ts";
-import { parse, peopleText } from "../api/text.ts";
-import { type EffectName, type Ledger, type LedgerEntry, standingOf } from "../ledger/port.ts";
+import { parse, displayText } from "../api/text.ts";
+import { type EffectName, type Ledger, type LedgerEntry, withExpiredClaim } from "../ledger/port.ts";
 import { effectRecord, outcomes } from "../ledger/record.ts";
-import { isMissingRight } from "../ledger/refusal.ts";
+import { isPermissionDenied } from "../ledger/refusal.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import type { AdmissionDeps } from "./admission.ts";
 import type { Finding } from "./probe.ts";
@@ -20,7 +20,7 @@ const states = ["unknown", "open", "all"] as const;
 const listRequest = z.object({ state: z.enum(states).default("open") });
 const reconcileRequest = z.strictObject({
   outcome: z.enum(outcomes),
-  reason: peopleText.regex(/\S/, { error: "give a reason that is not blank" }),
+  reason: displayText.regex(/\S/, { error: "give a reason that is not blank" }),
 });
 /** `headers` carries the credentials for the provider. */
 const probeRequest = z.strictObject({
@@ -32,7 +32,7 @@ const probeRequest = z.strictObject({
 interface LedgerRouteDeps extends Pick<AdmissionDeps, "authorize"> {
   ledger: Ledger;
   /** Queries the provider for an effect's outcome. If omitted, the probe route is not registered. */
-  look?: (
+  probeEffect?: (
     name: EffectName,
     resource: Target["resource"],
     headers: UpstreamHeaders,
@@ -41,9 +41,9 @@ interface LedgerRouteDeps extends Pick<AdmissionDeps, "authorize"> {
 }
 
 /** Recording a decision requires a privilege that the gateway's database role may lack. */
-const mayDecide = async <T>(decision: Promise<T>): Promise<T> =>
+const explainDeniedDecision = async <T>(decision: Promise<T>): Promise<T> =>
   decision.catch((error: unknown) => {
-    if (!isMissingRight(error)) throw error;
+    if (!isPermissionDenied(error)) throw error;
     throw new ProblemError(
       problem(
         "forbidden",
@@ -59,7 +59,10 @@ const read = <T>(schema: z.ZodType<T>, value: unknown): T => {
   throw new ProblemError(problem("invalid_request", message, { field }));
 };
 
-export const addLedgerRoutes = (app: HttpsApp, { ledger, authorize, look }: LedgerRouteDeps): void => {
+export const addLedgerRoutes = (
+  app: HttpsApp,
+  { ledger, authorize, probeEffect: look }: LedgerRouteDeps,
+): void => {
   const allowed = async (
     request: FastifyRequest,
     verb: "get" | "reconcile",
@@ -93,7 +96,7 @@ export const addLedgerRoutes = (app: HttpsApp, { ledger, authorize, look }: Ledg
     const { state } = read(listRequest, request.query);
     const entries = await ledger.list({ resource: `${namespace}/${name}`, open: state !== "all" });
     const items =
-      state === "unknown" ? entries.filter((entry) => standingOf(entry).state === state) : entries;
+      state === "unknown" ? entries.filter((entry) => withExpiredClaim(entry).state === state) : entries;
     return { items: items.map(effectRecord) };
   });
 
@@ -105,7 +108,9 @@ export const addLedgerRoutes = (app: HttpsApp, { ledger, authorize, look }: Ledg
     const { resource, user } = await allowed(request, "reconcile");
     const { outcome: state, reason } = read(reconcileRequest, request.body);
     const entry = await find(request, resource);
-    const decided = await mayDecide(ledger.decide(entry, { state, reason: `${user}: ${reason}` }));
+    const decided = await explainDeniedDecision(
+      ledger.decide(entry, { state, reason: `${user}: ${reason}` }),
+    );
     const now = effectRecord(await find(request, resource));
     if (decided) return now;
     throw new ProblemError(
@@ -118,7 +123,7 @@ export const addLedgerRoutes = (app: HttpsApp, { ledger, authorize, look }: Ledg
     const { resource, user } = await allowed(request, "reconcile");
     const { headers } = read(probeRequest, request.body ?? {});
     const entry = await find(request, resource);
-    const { said } = await mayDecide(look(entry, resource, headers, user));
+    const { said } = await explainDeniedDecision(look(entry, resource, headers, user));
     return { ...effectRecord(await find(request, resource)), said };
   });
 };

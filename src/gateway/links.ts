@@ -4,18 +4,18 @@
  */
 import { problem } from "../api/problem.ts";
 import { ProblemError } from "../runtime/http/server.ts";
-import type { Admitted } from "./admission.ts";
+import type { AdmittedRequest } from "./admission.ts";
 import { repeatsRequest } from "./classify.ts";
 import { normalizePath } from "./request.ts";
-import type { WholeAnswer } from "./response.ts";
+import type { BufferedResponse } from "./response.ts";
 
-type Head = Pick<WholeAnswer, "status" | "headers">;
+type Head = Pick<BufferedResponse, "status" | "headers">;
 
-const resolve = ({ to }: Admitted, reference: string): URL | null =>
+const resolve = ({ to }: AdmittedRequest, reference: string): URL | null =>
   URL.parse(reference, to.origin + to.path);
 
 /** The URL by which the caller reaches `reference` through the gateway; undefined if it is outside the upstream. */
-const throughGateway = (admitted: Admitted, reference: string): string | undefined => {
+const throughGateway = (admitted: AdmittedRequest, reference: string): string | undefined => {
   const { upstream, baseUrl } = admitted;
   const url = resolve(admitted, reference);
   if (url?.origin !== upstream.origin || !`${url.pathname}/`.startsWith(`${upstream.path}/`))
@@ -27,7 +27,10 @@ const throughGateway = (admitted: Admitted, reference: string): string | undefin
  * Whether a redirect leaves the effect to be sent again under its own name: it is blocked, or it only respells the path,
  * as by adding a slash. Any other redirect is stored, so that every holder follows it to the same new effect.
  */
-export const isRetryableRedirect = (admitted: Admitted, { status, headers: { location } }: Head): boolean => {
+export const isRetryableRedirect = (
+  admitted: AdmittedRequest,
+  { status, headers: { location } }: Head,
+): boolean => {
   if (!repeatsRequest(status) || location === undefined) return false;
   if (throughGateway(admitted, String(location)) === undefined) return true;
   const url = resolve(admitted, String(location));
@@ -41,7 +44,7 @@ export const isRetryableRedirect = (admitted: Admitted, { status, headers: { loc
 const linkValue = /<([^>]*)>((?:"(?:[^"\\]|\\.)*"|[^,"])*)/g;
 const pagination = /\brel\s*=\s*(?:"[^"]*)?\b(?:next|prev|previous|first|last)\b/i;
 
-const blocked = ({ resource, spec }: Admitted, status: number, reference: string): ProblemError =>
+const blocked = ({ resource, spec }: AdmittedRequest, status: number, reference: string): ProblemError =>
   new ProblemError(
     problem(
       "redirect_blocked",
@@ -51,7 +54,7 @@ const blocked = ({ resource, spec }: Admitted, status: number, reference: string
   );
 
 /** @throws ProblemError `redirect_blocked` if the client would follow the response out of the upstream. */
-export const rewriteHead = <T extends Head>(admitted: Admitted, response: T): T => {
+export const rewriteHead = <T extends Head>(admitted: AdmittedRequest, response: T): T => {
   const { status } = response;
   if (response.headers["location"] === undefined && response.headers["link"] === undefined) return response;
   const { location, link, ...headers } = response.headers;
@@ -78,7 +81,7 @@ export const rewriteHead = <T extends Head>(admitted: Admitted, response: T): T 
   return { ...response, headers, status: status === 301 && !isRead ? 308 : status };
 };
 
-export const mayContainLinks = ({ profile }: Admitted, { headers }: Head): boolean =>
+export const mayContainLinks = ({ profile }: AdmittedRequest, { headers }: Head): boolean =>
   profile.linkFields.length > 0 &&
   headers["content-encoding"] === undefined &&
   /\bjson\b/.test(String(headers["content-type"]));
@@ -86,7 +89,7 @@ export const mayContainLinks = ({ profile }: Admitted, { headers }: Head): boole
 const urlMember = /(?<!\\)"([^"\\]{1,128})"\s*:\s*"(https?:(?:[^"\\]|\\\/|\\u0026)*)"/g;
 
 /** Like {@link rewriteHead}, plus the profile's `linkFields`. Edits the text, because parsing would round large numbers. */
-export const rewriteLinks = (admitted: Admitted, response: WholeAnswer): WholeAnswer => {
+export const rewriteLinks = (admitted: AdmittedRequest, response: BufferedResponse): BufferedResponse => {
   if (!mayContainLinks(admitted, response)) return rewriteHead(admitted, response);
   const text = response.body.toString("utf8").replaceAll(urlMember, (member, name: string, url: string) => {
     if (!admitted.profile.linkFields.includes(name)) return member;

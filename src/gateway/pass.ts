@@ -1,12 +1,12 @@
 /** Requests that change nothing are forwarded without a fencing token or a ledger entry. */
 import { Readable } from "node:stream";
 import type { FastifyReply } from "fastify";
-import { goneSignal } from "../runtime/http/server.ts";
-import type { Admitted } from "./admission.ts";
+import { disconnectSignal } from "../runtime/http/server.ts";
+import type { AdmittedRequest } from "./admission.ts";
 import { unreachable } from "./effect-response.ts";
 import { mayContainLinks, rewriteHead, rewriteLinks } from "./links.ts";
 import { endToEnd, requestHeaders } from "./request.ts";
-import { give, maxInspectedBytes } from "./response.ts";
+import { sendBuffered, maxInspectedBytes } from "./response.ts";
 import { NoUpstream, type Upstreams } from "./upstream.ts";
 
 const readPage = async (stream: Readable): Promise<Buffer> => {
@@ -30,11 +30,11 @@ const fail = (error: unknown): never => {
 /** `body` is undefined for GET and HEAD. */
 export const passThrough = async (
   upstreams: Upstreams,
-  admitted: Admitted,
+  admitted: AdmittedRequest,
   reply: FastifyReply,
   body?: Buffer,
 ): Promise<FastifyReply> => {
-  const signal = goneSignal(reply);
+  const signal = disconnectSignal(reply);
   const headers = requestHeaders(reply.request.raw);
   if (admitted.profile.linkFields.length > 0) headers["accept-encoding"] = "identity";
   const key = reply.request.headers["idempotency-key"];
@@ -53,13 +53,14 @@ export const passThrough = async (
     answer.body instanceof Readable && mayContainLinks(admitted, head)
       ? await readPage(answer.body).catch(fail)
       : answer.body;
-  if (Buffer.isBuffer(content)) return give(reply, rewriteLinks(admitted, { ...head, body: content }));
-  return giveStream(admitted, reply, { ...head, body: content });
+  if (Buffer.isBuffer(content))
+    return sendBuffered(reply, rewriteLinks(admitted, { ...head, body: content }));
+  return sendStream(admitted, reply, { ...head, body: content });
 };
 
 /** Sends a response whose body is still arriving. */
-export const giveStream = (
-  admitted: Admitted,
+export const sendStream = (
+  admitted: AdmittedRequest,
   reply: FastifyReply,
   response: Parameters<typeof rewriteHead>[1] & { body: Readable },
 ): FastifyReply => {

@@ -10,17 +10,17 @@
 import type { UpstreamProfile } from "../api/gateway-profile.ts";
 import type { EffectState } from "../core/effect.ts";
 import { messageOf } from "../core/message.ts";
-import { type EffectName, type Ledger, type LedgerEntry, standingOf } from "../ledger/port.ts";
+import { type EffectName, type Ledger, type LedgerEntry, withExpiredClaim } from "../ledger/port.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
-import { type KeptAnswer, type PassedAnswer, readKept, receive } from "./response.ts";
+import { type StoredResponse, type StreamedResponse, parseStoredResponse, receive } from "./response.ts";
 import { fieldAt, parseJson } from "./fields.ts";
 import type { UpstreamHeaders, UpstreamRequest, Upstreams } from "./upstream.ts";
 
 type Probe = NonNullable<UpstreamProfile["probe"]>;
 
 /** The destination and credentials of a probe. */
-export interface Probing {
+export interface EffectProbeTarget {
   probe: Probe;
   /** The provider's origin and base path. */
   upstream: Pick<UpstreamRequest, "origin" | "path">;
@@ -35,25 +35,25 @@ export interface Finding {
 
 export interface Probes {
   /** Probes once and records a conclusive result as a decision made by `by`. */
-  look(name: EffectName, probing: Probing, by: string): Promise<Finding>;
+  probeOnce(name: EffectName, probing: EffectProbeTarget, by: string): Promise<Finding>;
   /** Probes in the background with exponential backoff until the outcome is known or the attempts are exhausted. */
-  follow(name: EffectName, probing: Probing): void;
+  follow(name: EffectName, probing: EffectProbeTarget): void;
 }
 
-const answerMs = 10_000;
-const answerMost = 65_536;
+const responseTimeoutMs = 10_000;
+const maxResponseBytes = 65_536;
 /** A request sent this long ago is assumed to have arrived or been lost. */
-const arrivedMs = 60_000;
+const maxTransitMs = 60_000;
 /** Initial delay. It doubles after each probe, for 17 minutes in total. */
-const pauseMs = 1_000;
-const looksMost = 10;
+const initialDelayMs = 1_000;
+const maxProbes = 10;
 /** Maximum number of effects probed in the background. For any others, a later retry by the caller starts probing. */
-const followedMost = 1_000;
+const maxFollowedEffects = 1_000;
 
 /** Returns `absent` if the provider has no record of the effect, and undefined if the response is inconclusive. */
 export const readProbe = (
   { field, succeeded, rejected }: Probe,
-  { status, body }: Pick<KeptAnswer, "status" | "body">,
+  { status, body }: Pick<StoredResponse, "status" | "body">,
 ): "succeeded" | "rejected" | "absent" | undefined => {
   if (status === 404) return "absent";
   if (status < 200 || status > 299) return undefined;
@@ -71,8 +71,8 @@ export const readProbe = (
 };
 
 /** Undefined if the path needs an ID that the provider never returned. */
-const pathOf = ({ path }: Probe, { effect: { sends, answer } }: LedgerEntry): string | undefined => {
-  const known = { key: sends.at(-1)?.key, id: readKept(answer)?.id };
+const buildProbePath = ({ path }: Probe, { effect: { sends, answer } }: LedgerEntry): string | undefined => {
+  const known = { key: sends.at(-1)?.key, id: parseStoredResponse(answer)?.id };
   const parts = path.split(/\{(key|id)\}/).map((part, at) => {
     if (at % 2 === 0) return part;
     const value = known[part as keyof typeof known];
@@ -82,7 +82,7 @@ const pathOf = ({ path }: Probe, { effect: { sends, answer } }: LedgerEntry): st
 };
 
 /** Discards the body of an oversized probe response. */
-const leave = ({ body }: PassedAnswer): void => void body.destroy();
+const discardBody = ({ body }: StreamedResponse): void => void body.destroy();
 
 export const makeProbes = (
   { ledger, upstreams, clock, log }: { ledger: Ledger; upstreams: Upstreams; clock: Clock; log: Logger },
@@ -90,9 +90,12 @@ export const makeProbes = (
 ): Probes => {
   const followed = new Set<string>();
 
-  const ask = async ({ upstream, headers }: Probing, path: string): Promise<KeptAnswer | string> => {
+  const sendProbe = async (
+    { upstream, headers }: EffectProbeTarget,
+    path: string,
+  ): Promise<StoredResponse | string> => {
     const late = new AbortController();
-    const cancel = clock.timer(answerMs, () => late.abort());
+    const cancel = clock.timer(responseTimeoutMs, () => late.abort());
     const request: UpstreamRequest = {
       origin: upstream.origin,
       path: upstream.path + path,
@@ -106,27 +109,27 @@ export const makeProbes = (
     };
     try {
       const answer = await upstreams.send(request);
-      const limits = { maxStoredBytes: answerMost, maxBufferedBytes: answerMost };
-      return (await receive({ ...answer, headers: {} }, { ...limits, pass: leave, clock })).kept;
+      const limits = { maxStoredBytes: maxResponseBytes, maxBufferedBytes: maxResponseBytes };
+      return (await receive({ ...answer, headers: {} }, { ...limits, pass: discardBody, clock })).kept;
     } catch (error) {
-      return late.signal.aborted ? `no response within ${answerMs / 1000} s` : messageOf(error);
+      return late.signal.aborted ? `no response within ${responseTimeoutMs / 1000} s` : messageOf(error);
     } finally {
       cancel();
     }
   };
 
-  const look: Probes["look"] = async (name, probing, by) => {
+  const probeOnce: Probes["probeOnce"] = async (name, probing, by) => {
     const entry = await ledger.read(name);
-    const state = entry === undefined ? "intended" : standingOf(entry).state;
+    const state = entry === undefined ? "intended" : withExpiredClaim(entry).state;
     if (entry === undefined || state !== "unknown") return { state, said: "the provider was not queried" };
-    const path = pathOf(probing.probe, entry);
+    const path = buildProbePath(probing.probe, entry);
     if (path === undefined)
       return { state, said: "cannot query the provider because it never returned an ID" };
-    const answer = await ask(probing, path);
+    const answer = await sendProbe(probing, path);
     if (typeof answer === "string") return { state, said: `GET ${path}: ${answer}` };
     const found = readProbe(probing.probe, answer);
     const said = `GET ${path}: ${answer.status}, ${found ?? "inconclusive"}`;
-    const isProof = probing.probe.absent === "rejected" && entry.changedMs >= arrivedMs;
+    const isProof = probing.probe.absent === "rejected" && entry.changedMs >= maxTransitMs;
     const outcome = found === "absent" ? (isProof ? "rejected" : undefined) : found;
     if (outcome === undefined) return { state, said };
     const decided = await ledger.decide(entry, { state: outcome, reason: `${by}: ${said}`.slice(0, 512) });
@@ -139,21 +142,21 @@ export const makeProbes = (
       return { state: outcome, said };
     }
     const now = await ledger.read(name);
-    return { state: now === undefined ? state : standingOf(now).state, said };
+    return { state: now === undefined ? state : withExpiredClaim(now).state, said };
   };
 
   return {
-    look,
+    probeOnce,
     follow(name, probing) {
       const { resource } = name;
       const effect = `${name.name}/${name.id}`;
       const key = `${resource} ${effect}`;
-      if (followed.has(key) || followed.size >= followedMost) return;
+      if (followed.has(key) || followed.size >= maxFollowedEffects) return;
       followed.add(key);
       const following = async (): Promise<void> => {
-        for (let looks = 0; looks < looksMost; looks += 1) {
-          await clock.sleep(pauseMs * 2 ** looks, ending);
-          if ((await look(name, probing, "automatic probe")).state !== "unknown") return;
+        for (let probeCount = 0; probeCount < maxProbes; probeCount += 1) {
+          await clock.sleep(initialDelayMs * 2 ** probeCount, ending);
+          if ((await probeOnce(name, probing, "automatic probe")).state !== "unknown") return;
         }
       };
       following()

@@ -40,7 +40,7 @@ const byStatus = (outcome: ResponseRule["outcome"], status: number[] = []): Resp
   status.length === 0 ? [] : [{ status, outcome }];
 
 /** The routes of a profile in order of precedence, ending with its defaults. */
-const routesOf = (profile: UpstreamProfile): ProfileRoute[] => {
+const listRoutes = (profile: UpstreamProfile): ProfileRoute[] => {
   const { routes = [], responses = [], rejected, done, undecided, ...defaults } = profile;
   const rules = [
     ...byStatus("rejected", rejected),
@@ -57,7 +57,9 @@ const compile = (spec: GatewaySpec, own: UpstreamProfile): Profile => {
     ...byStatus("rejected", spec.rejectedStatuses),
     ...byStatus("retryable", spec.undecidedStatuses),
   ];
-  const routes = [own, base].flatMap(routesOf).map((route) => ({ route, pattern: pathPattern(route.path) }));
+  const routes = [own, base]
+    .flatMap(listRoutes)
+    .map((route) => ({ route, pattern: pathPattern(route.path) }));
   return {
     keyHeader: keyHeader.toLowerCase(),
     probe,
@@ -86,7 +88,7 @@ const compile = (spec: GatewaySpec, own: UpstreamProfile): Profile => {
 };
 
 /** The profile that a resource names; undefined if there is none with that name. */
-export const profileOf = (spec: GatewaySpec, custom: CustomProfiles): Profile | undefined => {
+export const resolveProfile = (spec: GatewaySpec, custom: CustomProfiles): Profile | undefined => {
   if (spec.profile === undefined)
     return compile(spec, spec.upstreamHonoursKey ? { honouredSeconds: Number.POSITIVE_INFINITY } : {});
   const found = new Map(Object.entries({ ...shippedProfiles, ...custom })).get(spec.profile);

@@ -21,10 +21,10 @@ export const invalid = (detail: string, field: string): ProblemError =>
 const route = /^\/v1\/namespaces\/([^/?]+)\/resources\/([^/?]+)\/proxy(\/[^?]*)?(\?.*)?$/;
 
 /** Fast path: a path of only these characters needs no further validation. */
-const usual = /^(?:\/[\w~-][\w.~-]*)*\/?$/;
+const simplePath = /^(?:\/[\w~-][\w.~-]*)*\/?$/;
 
 /** Whether every server treats this path segment as a literal name. */
-const isPlain = (part: string): boolean => {
+const isSafeSegment = (part: string): boolean => {
   try {
     const text = part.includes("%") ? decodeURIComponent(part) : part;
     // Encoded slashes must not hide a dot segment or an empty one.
@@ -34,9 +34,9 @@ const isPlain = (part: string): boolean => {
   }
 };
 
-const isPlainly = (path: string, query: string): boolean =>
-  (query === "" && usual.test(path)) ||
-  (!/[^!-~]|#/.test(path + query) && !path.includes("//") && path.split("/").every(isPlain));
+const isSafeTarget = (path: string, query: string): boolean =>
+  (query === "" && simplePath.test(path)) ||
+  (!/[^!-~]|#/.test(path + query) && !path.includes("//") && path.split("/").every(isSafeSegment));
 
 /** The resource in a proxy URL, not yet validated. */
 export const resourceIn = (url: string): Target["resource"] => {
@@ -56,13 +56,13 @@ export const readTarget = (url: string): Target => {
     );
   const path = found?.[3] ?? "";
   const query = found?.[4] ?? "";
-  if (!isPlainly(path, query))
+  if (!isSafeTarget(path, query))
     throw invalid("the path has an empty segment, a dot segment or an invalid character: remove it", "path");
   return { resource: { namespace, name }, path, query };
 };
 
 /** Reads a header that must not be repeated. */
-export const single = ({ headersDistinct }: IncomingMessage, name: string): string | undefined => {
+export const singleHeader = ({ headersDistinct }: IncomingMessage, name: string): string | undefined => {
   const values = headersDistinct[name] ?? [];
   if (values.length > 1) throw invalid(`${name} was sent ${values.length} times: send it once`, name);
   return values[0]?.trim();
@@ -88,7 +88,7 @@ export interface EffectRequest {
 }
 
 /** Longest `Prefer: wait`, in seconds. */
-const waitMost = 60;
+const maxWaitSeconds = 60;
 
 /** Canonicalizes a path by decoding unnecessary escapes and removing a trailing slash. */
 export const normalizePath = (path: string): string =>
@@ -113,57 +113,57 @@ const routeName = (method: string, path: string): string =>
   shortName(method + normalizePath(path).replaceAll(":", "%3A").replaceAll("/", ":"));
 
 export const readEffect = (request: IncomingMessage, path: string): EffectRequest => {
-  const offered = single(request, "fencing-token");
+  const offered = singleHeader(request, "fencing-token");
   if (offered === undefined)
     throw new ProblemError(
       problem("missing_fencing_token", "send the header Fencing-Token: the token that you were granted"),
     );
   const token = tokenCodec.safeParse(offered);
   if (!token.success) throw invalid(`Fencing-Token: ${token.error.issues[0]?.message}`, "fencing-token");
-  const name = single(request, "fenceline-effect-name") ?? routeName(request.method ?? "", path);
+  const name = singleHeader(request, "fenceline-effect-name") ?? routeName(request.method ?? "", path);
   if (!/^[ -.0-~]{1,128}$/.test(name))
     throw invalid(
       "Fenceline-Effect-Name: give 1 to 128 printable ASCII characters without a slash, for example charge",
       "fenceline-effect-name",
     );
-  const again = single(request, "fenceline-again");
+  const again = singleHeader(request, "fenceline-again");
   if (again !== undefined && again !== "true")
     throw invalid("Fenceline-Again: set the header to true or omit it", "fenceline-again");
   const wait = /(?:^|[,;])\s*wait\s*=\s*"?(\d{1,6})/i.exec(request.headers["prefer"]?.toString() ?? "")?.[1];
   return {
     token: token.data,
     name,
-    fields: single(request, "fenceline-effect-fields")
+    fields: singleHeader(request, "fenceline-effect-fields")
       ?.split(",")
       .map((field) => field.trim()),
     again: again === "true",
-    waitMs: Math.min(waitMost, Number(wait ?? 0)) * 1000,
+    waitMs: Math.min(maxWaitSeconds, Number(wait ?? 0)) * 1000,
   };
 };
 
 /** Buffers the body. An oversized body is drained and discarded so that the caller receives the error. */
-export const readBody = async (request: IncomingMessage, mostKiB: number): Promise<Buffer> => {
-  const most = mostKiB * 1024;
+export const readBody = async (request: IncomingMessage, maxKiB: number): Promise<Buffer> => {
+  const maxBytes = maxKiB * 1024;
   const tooLarge = () =>
     new ProblemError(
       problem(
         "payload_too_large",
-        `the body is larger than ${mostKiB} KiB: send less, or raise spec.boundary.gateway.requestLimitKiB`,
+        `the body is larger than ${maxKiB} KiB: send less, or raise spec.boundary.gateway.requestLimitKiB`,
       ),
     );
-  if (Number(request.headers["content-length"] ?? 0) > most) throw tooLarge();
+  if (Number(request.headers["content-length"] ?? 0) > maxBytes) throw tooLarge();
   const parts: Buffer[] = [];
   let length = 0;
   for await (const part of request as AsyncIterable<Buffer>) {
     length += part.length;
-    if (length <= most) parts.push(part);
+    if (length <= maxBytes) parts.push(part);
   }
-  if (length > most) throw tooLarge();
+  if (length > maxBytes) throw tooLarge();
   return Buffer.concat(parts);
 };
 
 /** Hop-by-hop headers (RFC 9110, section 7.6.1) and headers regenerated for the next connection. */
-const ofConnection = new Set([
+const hopByHopHeaders = new Set([
   "connection",
   "keep-alive",
   "proxy-connection",
@@ -178,7 +178,7 @@ const ofConnection = new Set([
 const none: ReadonlySet<string> = new Set();
 
 /** Hop-by-hop headers listed in `Connection`. The usual value, `keep-alive`, adds none. */
-const namedBy = (connection: string | string[] | undefined): ReadonlySet<string> =>
+const parseConnectionHeader = (connection: string | string[] | undefined): ReadonlySet<string> =>
   connection === undefined || connection === "keep-alive"
     ? none
     : new Set(
@@ -190,31 +190,31 @@ const namedBy = (connection: string | string[] | undefined): ReadonlySet<string>
 /** Returns the headers to forward, omitting hop-by-hop headers and those that the predicate matches. */
 export const endToEnd = (
   headers: Readonly<Record<string, string | string[] | undefined>>,
-  isKept?: (name: string) => boolean,
+  isExcluded?: (name: string) => boolean,
 ): UpstreamHeaders => {
-  const named = namedBy(headers["connection"]);
-  const handed: UpstreamHeaders = {};
+  const named = parseConnectionHeader(headers["connection"]);
+  const forwarded: UpstreamHeaders = {};
   for (const name of Object.keys(headers)) {
     const value = headers[name];
-    if (value !== undefined && !ofConnection.has(name) && !named.has(name) && isKept?.(name) !== true)
-      handed[name] = value;
+    if (value !== undefined && !hopByHopHeaders.has(name) && !named.has(name) && isExcluded?.(name) !== true)
+      forwarded[name] = value;
   }
-  return handed;
+  return forwarded;
 };
 
-const ofGateway = new Set(["host", "expect", "content-length", "idempotency-key", "prefer"]);
+const gatewayHeaders = new Set(["host", "expect", "content-length", "idempotency-key", "prefer"]);
 
 /** Whether the gateway consumes or regenerates this header. */
-const isOfGateway = (name: string): boolean => ofGateway.has(name) || name.startsWith("fenceline-");
+const isGatewayHeader = (name: string): boolean => gatewayHeaders.has(name) || name.startsWith("fenceline-");
 
 /** Returns the request headers to forward, without those addressed to the gateway. */
 export const requestHeaders = ({ headers }: IncomingMessage): UpstreamHeaders => {
-  const handed = endToEnd(headers, isOfGateway);
+  const forwarded = endToEnd(headers, isGatewayHeader);
   const { prefer } = headers;
-  if (prefer === undefined) return handed;
+  if (prefer === undefined) return forwarded;
   const preferred = String(prefer)
     .split(",")
     .filter((one) => !/^\s*(wait\s*=|$)/i.test(one));
-  if (preferred.length > 0) handed["prefer"] = preferred.join(",");
-  return handed;
+  if (preferred.length > 0) forwarded["prefer"] = preferred.join(",");
+  return forwarded;
 };

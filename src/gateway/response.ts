@@ -5,12 +5,12 @@ import type { FastifyReply } from "fastify";
 import { z } from "zod";
 import { shouldRetryHeaders } from "../api/sdk-error.ts";
 import { type Fields, jsonFields } from "./fields.ts";
-import type { UpstreamHeaders, UpstreamAnswer } from "./upstream.ts";
+import type { UpstreamHeaders, UpstreamResponse } from "./upstream.ts";
 import { errorOf } from "../core/message.ts";
 import type { Clock } from "../runtime/clock.ts";
 
 /** The part of a response that the ledger stores. */
-const keptAnswer = z.object({
+const storedResponse = z.object({
   status: z.int(),
   headers: z.record(z.string(), z.string()),
   /** The provider's ID for the operation. */
@@ -21,13 +21,14 @@ const keptAnswer = z.object({
   /** Absent if it was too long or contained a credential. */
   body: z.union([z.object({ text: z.string() }), z.object({ base64: z.string() })]).optional(),
 });
-export type KeptAnswer = z.infer<typeof keptAnswer>;
+export type StoredResponse = z.infer<typeof storedResponse>;
 
 /** Undefined if the stored value is missing or is not an HTTP response. */
-export const readKept = (answer: unknown): KeptAnswer | undefined => keptAnswer.safeParse(answer).data;
+export const parseStoredResponse = (answer: unknown): StoredResponse | undefined =>
+  storedResponse.safeParse(answer).data;
 
 /** Headers needed to interpret a response or to contact the provider's support. Cookies are never stored. */
-const keptHeaders = [
+const defaultStoredHeaders = [
   "content-type",
   "content-encoding",
   "content-language",
@@ -54,7 +55,7 @@ export const maxInspectedBytes = 16 * 1024 * 1024;
 const credential = /"(?:access|refresh|id|auth|client)_?token"\s*:\s*"|(?:^|&)(?:access|refresh|id)_token=/i;
 
 /** Prefers text, which is readable in `fenceline effects show`. PostgreSQL JSON cannot contain NUL. */
-const keptBody = (body: Buffer): KeptAnswer["body"] => {
+const encodeStoredBody = (body: Buffer): StoredResponse["body"] => {
   const text = body.toString("utf8");
   if (credential.test(text)) return undefined;
   return !text.includes("\0") && Buffer.from(text).equals(body)
@@ -62,20 +63,20 @@ const keptBody = (body: Buffer): KeptAnswer["body"] => {
     : { base64: body.toString("base64") };
 };
 
-const idOf = (fields: Fields, field: string | undefined): string | undefined => {
+const extractId = (fields: Fields, field: string | undefined): string | undefined => {
   const found = field === undefined ? undefined : fields(field);
   return typeof found === "string" || typeof found === "number" ? String(found).slice(0, 255) : undefined;
 };
 
-interface Open {
+interface OpenBracket {
   close: "}" | "]";
-  outer: Open | undefined;
+  outer: OpenBracket | undefined;
 }
 
 /** Completes truncated JSON by cutting at the last comma and closing all open objects and arrays. */
-const wholeJson = (beginning: string): string => {
-  let open: Open | undefined;
-  let last: { index: number; open: Open | undefined } = { index: 0, open };
+const completeJson = (beginning: string): string => {
+  let open: OpenBracket | undefined;
+  let last: { index: number; open: OpenBracket | undefined } = { index: 0, open };
   for (const { 0: token, index } of beginning.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*(?:"|\\?$)|[[\]{},]/g))
     if (token === ",") last = { index, open };
     else if (token === "{" || token === "[") open = { close: token === "{" ? "}" : "]", outer: open };
@@ -89,7 +90,7 @@ const wholeJson = (beginning: string): string => {
 export interface Received {
   status: number;
   headers: UpstreamHeaders;
-  kept: KeptAnswer;
+  kept: StoredResponse;
   /** Fields in the buffered part of the body. */
   fields: Fields;
   /** The part of the body that has not been forwarded yet. */
@@ -97,7 +98,7 @@ export interface Received {
 }
 
 /** A response that is being streamed to the caller. */
-export interface PassedAnswer {
+export interface StreamedResponse {
   status: number;
   headers: UpstreamHeaders;
   body: PassThrough;
@@ -107,7 +108,7 @@ export interface PassedAnswer {
 const stalledMs = 10_000;
 
 /** Resolves when the stream drains or closes. */
-const roomIn = (stream: PassThrough, clock: Clock): Promise<void> =>
+const waitForDrain = (stream: PassThrough, clock: Clock): Promise<void> =>
   new Promise((resolve) => {
     const cancel = clock.timer(stalledMs, () =>
       stream.destroy(new Error("the caller stopped reading the response")),
@@ -128,7 +129,7 @@ interface ReceiveOptions {
   isStream?: boolean;
   storeHeaders?: readonly string[];
   id?: string | undefined;
-  pass: (answer: PassedAnswer, beginning: Fields) => void;
+  pass: (answer: StreamedResponse, beginning: Fields) => void;
   clock: Clock;
 }
 
@@ -139,7 +140,7 @@ interface ReceiveOptions {
  * @throws if the response breaks off.
  */
 export const receive = async (
-  { status, headers, body }: Omit<UpstreamAnswer, "headers"> & { headers: UpstreamHeaders },
+  { status, headers, body }: Omit<UpstreamResponse, "headers"> & { headers: UpstreamHeaders },
   { maxStoredBytes, maxBufferedBytes, isStream = false, storeHeaders = [], id, pass, clock }: ReceiveOptions,
 ): Promise<Received> => {
   const hash = createHash("sha256");
@@ -156,7 +157,7 @@ export const receive = async (
       if (length <= maxStoredBytes) stored.push(part);
       if (passing === undefined && (isStream || length > maxBufferedBytes)) {
         const beginning = Buffer.concat(unsent);
-        fields = jsonFields(() => wholeJson(beginning.toString("utf8")));
+        fields = jsonFields(() => completeJson(beginning.toString("utf8")));
         // An error here only means that the caller disconnected.
         passing = new PassThrough().on("error", () => undefined);
         const { "content-length": _, ...unsized } = headers;
@@ -164,7 +165,7 @@ export const receive = async (
       }
       if (passing !== undefined)
         for (const ready of unsent.splice(0, unsent.length - (isStream ? 0 : 1)))
-          if (!passing.destroyed && !passing.write(ready)) await roomIn(passing, clock);
+          if (!passing.destroyed && !passing.write(ready)) await waitForDrain(passing, clock);
     }
   } catch (error) {
     passing?.destroy(errorOf(error));
@@ -172,25 +173,28 @@ export const receive = async (
   }
   const rest = Buffer.concat(unsent);
   fields ??= jsonFields(() => rest.toString("utf8"));
-  const kept: KeptAnswer = { status, headers: {}, length, digest: hash.digest("base64") };
-  for (const name of keptHeaders.concat(storeHeaders))
+  const kept: StoredResponse = { status, headers: {}, length, digest: hash.digest("base64") };
+  for (const name of defaultStoredHeaders.concat(storeHeaders))
     if (headers[name] !== undefined && name !== "set-cookie") kept.headers[name] = String(headers[name]);
-  const found = idOf(fields, id);
+  const found = extractId(fields, id);
   if (found !== undefined) kept.id = found;
-  const content = length <= maxStoredBytes ? keptBody(Buffer.concat(stored)) : undefined;
+  const content = length <= maxStoredBytes ? encodeStoredBody(Buffer.concat(stored)) : undefined;
   if (content !== undefined) kept.body = content;
   return { status, headers, rest, fields, kept };
 };
 
 /** A response with a fully buffered body. */
-export interface WholeAnswer {
+export interface BufferedResponse {
   status: number;
   headers: UpstreamHeaders;
   body: Buffer;
 }
 
 /** Bypasses Fastify, which would add headers that the upstream did not send, such as a content type. */
-export const give = (reply: FastifyReply, { status, headers, body }: WholeAnswer): FastifyReply => {
+export const sendBuffered = (
+  reply: FastifyReply,
+  { status, headers, body }: BufferedResponse,
+): FastifyReply => {
   reply.hijack();
   const length = body.length > 0 && { "content-length": body.length };
   // Node writes a string together with the headers but a Buffer separately, which adds about 10% to a GET.
@@ -199,7 +203,7 @@ export const give = (reply: FastifyReply, { status, headers, body }: WholeAnswer
 };
 
 /** The replay of a stored response. Undefined without its body, because an SDK would see an empty success. */
-export const replayOf = ({ status, headers, body }: KeptAnswer): WholeAnswer | undefined =>
+export const buildReplay = ({ status, headers, body }: StoredResponse): BufferedResponse | undefined =>
   body && {
     status,
     headers: {

@@ -1,13 +1,13 @@
 /** One request of an effect to the provider, read to its end and classified. */
 import { messageOf } from "../core/message.ts";
 import type { Clock } from "../runtime/clock.ts";
-import type { Admitted } from "./admission.ts";
+import type { AdmittedRequest } from "./admission.ts";
 import { type Classification, classify } from "./classify.ts";
 import type { Fields } from "./fields.ts";
 import { mayContainLinks, isRetryableRedirect } from "./links.ts";
 import type { RouteSettings } from "./profiles.ts";
 import { endToEnd } from "./request.ts";
-import { maxInspectedBytes, type PassedAnswer, type Received, receive } from "./response.ts";
+import { maxInspectedBytes, type StreamedResponse, type Received, receive } from "./response.ts";
 import { NoUpstream, type UpstreamRequest, type Upstreams } from "./upstream.ts";
 
 export interface Sent extends Classification {
@@ -23,11 +23,11 @@ export const leavesUnknown = ({ end, conclusive, isResend }: Sent): boolean =>
 const streamingType = /^(?:audio\/|video\/|[^;]*(?:event-?stream|ndjson|jsonl|json-seq))/i;
 
 interface Sending {
-  admitted: Admitted;
+  admitted: AdmittedRequest;
   route: RouteSettings;
   isResend: boolean;
   /** Called if the response goes to the caller before it is complete. */
-  pass: (answer: PassedAnswer) => void;
+  pass: (answer: StreamedResponse) => void;
 }
 
 /** Never throws: a failure after the first byte was written is an unknown outcome. */

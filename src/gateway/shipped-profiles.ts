@@ -4,12 +4,12 @@ import type { ProfileRoute, ShippedProfileName, UpstreamProfile } from "../api/g
 const hour = 3600;
 const day = 24 * hour;
 
-type Settings = Omit<ProfileRoute, "path">;
+type SharedRouteSettings = Omit<ProfileRoute, "path">;
 
-const post = (settings: Settings, ...paths: string[]): ProfileRoute[] =>
+const post = (settings: SharedRouteSettings, ...paths: string[]): ProfileRoute[] =>
   paths.map((path) => ({ path, methods: ["POST"], ...settings }));
 
-const stripeV1: Settings = {
+const stripeV1: SharedRouteSettings = {
   methods: ["POST"],
   honouredSeconds: day,
   repeatsFailures: true,
@@ -22,7 +22,7 @@ const stripeV1: Settings = {
   ],
 };
 
-const stripeV2: Settings = {
+const stripeV2: SharedRouteSettings = {
   methods: ["POST", "DELETE"],
   honouredSeconds: 30 * day,
   repeatsFailures: false,

@@ -27,7 +27,7 @@ export interface UpstreamRequest {
 }
 
 /** A response whose headers have arrived. Redirects are returned, not followed. */
-export interface UpstreamAnswer {
+export interface UpstreamResponse {
   status: number;
   headers: Readonly<Record<string, string | string[] | undefined>>;
   /** A Buffer if the whole body arrived with the headers; otherwise a stream, which fails on truncation. */
@@ -39,15 +39,15 @@ export class NoUpstream extends Error {
   override readonly name = "NoUpstream";
   /** Some of the request may have arrived. */
   readonly left: boolean;
-  constructor(left: boolean, message: string, cause: unknown) {
+  constructor(mayHaveArrived: boolean, message: string, cause: unknown) {
     super(message, { cause });
-    this.left = left;
+    this.left = mayHaveArrived;
   }
 }
 
 export interface Upstreams {
   /** Rejects with {@link NoUpstream}. */
-  send(request: UpstreamRequest): Promise<UpstreamAnswer>;
+  send(request: UpstreamRequest): Promise<UpstreamResponse>;
   close(): Promise<void>;
 }
 
@@ -113,10 +113,10 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
   // Separate pools ensure that a `fresh` request never gets a reused connection.
   const agents = { kept: new Agent(agentOptions), fresh: new Agent(agentOptions) };
 
-  const send = ({ fresh, signal, body, ...request }: UpstreamRequest): Promise<UpstreamAnswer> => {
-    const { promise, resolve: begin, reject } = Promise.withResolvers<UpstreamAnswer>();
-    let left = false;
-    let over = false;
+  const send = ({ fresh, signal, body, ...request }: UpstreamRequest): Promise<UpstreamResponse> => {
+    const { promise, resolve: begin, reject } = Promise.withResolvers<UpstreamResponse>();
+    let mayHaveArrived = false;
+    let finished = false;
     const first: Buffer[] = [];
     let rest: Readable | undefined;
     const handler: Dispatcher.DispatchHandler = {
@@ -124,7 +124,7 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
       onRequestStart(controller) {
         const stop = () => controller.abort(new Error("the caller disconnected"));
         if (signal?.aborted) return stop();
-        left = true;
+        mayHaveArrived = true;
         signal?.addEventListener("abort", stop, { once: true });
       },
       onResponseStart(controller, status, headers) {
@@ -132,11 +132,11 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
         // The microtask runs after all data that arrived with the headers. That is usually the whole body, which then
         // needs no stream.
         queueMicrotask(() => {
-          if (over) return begin({ status, headers, body: Buffer.concat(first) });
+          if (finished) return begin({ status, headers, body: Buffer.concat(first) });
           rest = new Readable({
             read: () => controller.resume(),
             destroy(error, done) {
-              if (!over) controller.abort(error ?? new Error("the response was discarded"));
+              if (!finished) controller.abort(error ?? new Error("the response was discarded"));
               done(error);
             },
           });
@@ -149,12 +149,13 @@ export const makeUpstreams = (options: UpstreamOptions): Upstreams => {
         else if (!rest.push(chunk)) controller.pause();
       },
       onResponseEnd() {
-        over = true;
+        finished = true;
         rest?.push(null);
       },
       onResponseError(_controller, error) {
-        over = true;
-        if (rest === undefined) reject(new NoUpstream(left, `${request.origin}: ${messageOf(error)}`, error));
+        finished = true;
+        if (rest === undefined)
+          reject(new NoUpstream(mayHaveArrived, `${request.origin}: ${messageOf(error)}`, error));
         else rest.destroy(error);
       },
     };

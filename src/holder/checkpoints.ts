@@ -1,6 +1,6 @@
 /** Throttles task checkpoints, because each one is an API server write. */
 import type { Clock } from "../runtime/clock.ts";
-import { slept } from "./wait.ts";
+import { sleepUnlessAborted } from "./wait.ts";
 
 /** Minimum interval between writes. */
 const pauseMs = 2000;
@@ -31,7 +31,7 @@ export const makeCheckpointWriter = <Checkpoint, Answer>(
         next = undefined;
         const writing = write(latest);
         const { signal } = (pause = new AbortController());
-        written = writing.then(() => slept(clock, pauseMs, signal));
+        written = writing.then(() => sleepUnlessAborted(clock, pauseMs, signal));
         return writing;
       });
       return next;

@@ -1,12 +1,12 @@
 /** The coordinator's HTTP client. Failures are returned as values, because the holder must handle every outcome. */
-import { traceIdOf, waitedHeader } from "../api/headers.ts";
+import { deriveTraceId, waitedHeader } from "../api/headers.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import { type Clock, systemRandom } from "../runtime/clock.ts";
-import { type HttpClient, type JsonAnswer, NoAnswer } from "../runtime/http/client.ts";
+import { type HttpClient, type JsonResponse, NoAnswer } from "../runtime/http/client.ts";
 import {
   isFields,
-  type ProblemAnswer,
+  type ProblemResponse,
   readForce,
   readGrant,
   readOwner,
@@ -23,7 +23,7 @@ import {
  */
 export type Reply<T> =
   | { kind: "ok"; sentAt: MonoTime; value: T }
-  | { kind: "refused"; problem: ProblemAnswer }
+  | { kind: "refused"; problem: ProblemResponse }
   | { kind: "silent"; message: string; lasting: boolean };
 
 export interface AcquireBody {
@@ -41,7 +41,7 @@ export interface HeldBody {
 }
 
 /** Errors that retrying cannot fix: an untrusted server, the wrong protocol or an unreadable file. */
-const lastingCode =
+const permanentErrorCode =
   /^(ERR_TLS_|ERR_SSL_|CERT_|UNABLE_TO_|DEPTH_ZERO_|SELF_SIGNED_|EPROTO|ENOENT|EACCES|EISDIR)/;
 
 const codeOf = (error: unknown): string =>
@@ -55,7 +55,7 @@ const plainText = /wrong version number|packet length too long|http request/;
 /** Error codes for a certificate that no trusted CA signed. */
 const untrusted = /^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_)/;
 
-const silence = (error: NoAnswer): Extract<Reply<never>, { kind: "silent" }> => {
+const toSilentReply = (error: NoAnswer): Extract<Reply<never>, { kind: "silent" }> => {
   const code = codeOf(error.cause);
   const [server = ""] = error.message.split(": ");
   const message = plainText.test(error.message)
@@ -63,7 +63,7 @@ const silence = (error: NoAnswer): Extract<Reply<never>, { kind: "silent" }> => 
     : untrusted.test(code)
       ? `${server}: certificate signed by an unknown authority: use the CA from the ConfigMap fenceline-ca as the CA file`
       : error.message;
-  return { kind: "silent", message: oneLine(message), lasting: lastingCode.test(code) };
+  return { kind: "silent", message: oneLine(message), lasting: permanentErrorCode.test(code) };
 };
 
 /** Converts the attempt and token to their wire format. */
@@ -80,14 +80,14 @@ interface CallOptions {
   headers?: Record<string, string>;
   timeoutMs: number;
   signal?: AbortSignal | undefined;
-  anew?: boolean | undefined;
+  newConnection?: boolean | undefined;
 }
 
 /** All requests of an attempt share one trace; any other request starts its own. */
 const traceparentOf = (body: unknown): string => {
-  const fresh = traceIdOf(systemRandom.uuid());
+  const fresh = deriveTraceId(systemRandom.uuid());
   const attempt = isFields(body) ? body["attempt"] : undefined;
-  const traceId = typeof attempt === "string" ? traceIdOf(attempt) : "";
+  const traceId = typeof attempt === "string" ? deriveTraceId(attempt) : "";
   return `00-${/^[\da-f]{32}$/.test(traceId) ? traceId : fresh}-${fresh.slice(16)}-00`;
 };
 
@@ -96,17 +96,20 @@ export const call = async <T>(
   { http, clock }: ClientDeps,
   path: string,
   read: (body: unknown) => T | undefined,
-  { body, headers: extra, timeoutMs, signal, anew }: CallOptions,
+  { body, headers: extra, timeoutMs, signal, newConnection }: CallOptions,
 ): Promise<Reply<T>> => {
   const sentAt = clock.mono();
   const method = body === undefined ? "GET" : "POST";
   const headers = { ...extra, traceparent: traceparentOf(body) };
-  let answer: JsonAnswer;
+  let answer: JsonResponse;
   try {
-    answer = await http.send({ method, path, body, headers, timeoutMs, ...(anew && { anew }) }, signal);
+    answer = await http.send(
+      { method, path, body, headers, timeoutMs, ...(newConnection && { newConnection }) },
+      signal,
+    );
   } catch (error) {
     if (!(error instanceof NoAnswer)) throw error;
-    return silence(error);
+    return toSilentReply(error);
   }
   const value = answer.status === 200 ? read(answer.body) : undefined;
   if (value !== undefined) return { kind: "ok", sentAt, value };
@@ -125,7 +128,7 @@ export const pathOf = (kind: string, named: string, verb: string): string => {
   return `/v1/namespaces/${namespace}/${kind}/${name}${verb}`;
 };
 
-const of = (resource: string, verb: string) => pathOf("resources", resource, verb);
+const resourcePath = (resource: string, verb: string) => pathOf("resources", resource, verb);
 
 /** `resource` is `namespace/name`. Each call ends within `timeoutMs`, or as soon as `signal` is aborted. */
 export const makeCoordinatorClient = (deps: ClientDeps) => ({
@@ -135,21 +138,33 @@ export const makeCoordinatorClient = (deps: ClientDeps) => ({
     timeoutMs: number,
     signal?: AbortSignal,
   ) =>
-    call(deps, of(resource, "/acquire"), readGrant, {
+    call(deps, resourcePath(resource, "/acquire"), readGrant, {
       body,
       headers: { [waitedHeader]: String(waitedMs) },
       timeoutMs,
       signal,
     }),
-  owner: (resource: string, timeoutMs: number) => call(deps, of(resource, ""), readOwner, { timeoutMs }),
+  owner: (resource: string, timeoutMs: number) =>
+    call(deps, resourcePath(resource, ""), readOwner, { timeoutMs }),
   /** The last argument forces a new connection. After a request without a response, pooled ones may be dead too. */
-  renew: (resource: string, body: HeldBody, timeoutMs: number, signal?: AbortSignal, anew?: boolean) =>
-    call(deps, of(resource, "/renew"), readTerm, { body: heldJson(body), timeoutMs, signal, anew }),
+  renew: (
+    resource: string,
+    body: HeldBody,
+    timeoutMs: number,
+    signal?: AbortSignal,
+    newConnection?: boolean,
+  ) =>
+    call(deps, resourcePath(resource, "/renew"), readTerm, {
+      body: heldJson(body),
+      timeoutMs,
+      signal,
+      newConnection,
+    }),
   release: (resource: string, body: HeldBody, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, of(resource, "/release"), readRelease, { body: heldJson(body), timeoutMs, signal }),
+    call(deps, resourcePath(resource, "/release"), readRelease, { body: heldJson(body), timeoutMs, signal }),
   /** Force-releases the current holder's lease and records `reason`. */
   force: (resource: string, reason: string, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, of(resource, "/force-release"), readForce, { body: { reason }, timeoutMs, signal }),
+    call(deps, resourcePath(resource, "/force-release"), readForce, { body: { reason }, timeoutMs, signal }),
 });
 
 export type CoordinatorClient = ReturnType<typeof makeCoordinatorClient>;

@@ -2,11 +2,11 @@ import { describe, expect, it } from "vitest";
 import { type FakeClock, makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
 import {
   type FakeCoordinator,
-  grantOf,
+  grantReply,
   hangs,
   makeFakeCoordinator,
-  problemOf,
-  termOf,
+  problemReply,
+  renewalReply,
 } from "../../test/support/fake-coordinator.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { type HolderAttempt, makeHolder } from "./holder.ts";
@@ -54,7 +54,7 @@ const held = async (
   options?: Partial<HoldOptions>,
 ): Promise<Bench> => {
   const bench = begin((coordinator, clock) => {
-    coordinator.answers.acquire = () => grantOf(41n);
+    coordinator.answers.acquire = () => grantReply(41n);
     prepare?.(coordinator, clock);
   }, options);
   await settle();
@@ -78,7 +78,7 @@ describe("successful renewals", () => {
     const bench = begin((coordinator, clock) => {
       coordinator.answers.acquire = async () => {
         await clock.sleep(3000);
-        return grantOf(41n);
+        return grantReply(41n);
       };
       coordinator.answers.renew = hangs;
     });
@@ -92,14 +92,14 @@ describe("successful renewals", () => {
 
   it("follow a lease duration that becomes shorter or longer", async () => {
     const bench = await held((coordinator) => {
-      coordinator.answers.renew = () => termOf(3000, 1000);
+      coordinator.answers.renew = () => renewalReply(3000, 1000);
     });
     await bench.clock.advance(5000);
     // Other attempts wait only for the latest duration, even if an earlier one was longer.
     expect(bench.holding.view().safeForMs).toBe(2700);
     await bench.clock.advance(20_000);
     expect(bench.coordinator.count("renew")).toBe(21);
-    bench.coordinator.answers.renew = () => termOf(3_600_000, 1_200_000);
+    bench.coordinator.answers.renew = () => renewalReply(3_600_000, 1_200_000);
     await bench.clock.advance(2_000_000);
     expect(bench.coordinator.count("renew")).toBe(23);
     expect(state(bench)).toBe("held");
@@ -107,8 +107,8 @@ describe("successful renewals", () => {
 
   it("clamp the renewal interval that the coordinator returns", async () => {
     const bench = await held((coordinator) => {
-      coordinator.answers.acquire = () => grantOf(41n, { renewAfterMs: 14_000 });
-      coordinator.answers.renew = () => termOf(15_000, 0);
+      coordinator.answers.acquire = () => grantReply(41n, { renewAfterMs: 14_000 });
+      coordinator.answers.renew = () => renewalReply(15_000, 0);
     });
     await bench.clock.advance(5000);
     expect(bench.coordinator.count("renew")).toBe(1);
@@ -122,7 +122,7 @@ describe("failed renewals", () => {
     for (const lost of [1, 2, 3]) {
       const bench = await held((coordinator) => {
         coordinator.answers.renew = () =>
-          coordinator.count("renew") <= lost ? { silent: "reset" } : termOf();
+          coordinator.count("renew") <= lost ? { silent: "reset" } : renewalReply();
       });
       await bench.clock.advance(5000);
       expect(bench.holding.view()).toMatchObject({ state: "uncertain", token: 41n, trouble: "reset" });
@@ -142,7 +142,7 @@ describe("failed renewals", () => {
     expect(bench.holding.lost.aborted).toBe(false);
     await bench.clock.advance(1);
     expect(reasonOf(bench.holding.lost)).toBe("deadline");
-    bench.coordinator.answers.renew = () => termOf();
+    bench.coordinator.answers.renew = () => renewalReply();
     const { length } = bench.coordinator.calls;
     await bench.clock.advance(60_000);
     expect(bench.states).toEqual(["held", "uncertain", "lost"]);
@@ -167,10 +167,11 @@ describe("failed renewals", () => {
     [12_000, 3_600_000],
   ])("keeps the lease with a latency of %d ms and a duration of %d ms", async (slowMs, termMs) => {
     const bench = await held((coordinator, clock) => {
-      coordinator.answers.acquire = () => grantOf(41n, { leaseDurationMs: termMs, renewAfterMs: termMs / 3 });
+      coordinator.answers.acquire = () =>
+        grantReply(41n, { leaseDurationMs: termMs, renewAfterMs: termMs / 3 });
       coordinator.answers.renew = async () => {
         await clock.sleep(slowMs);
-        return termOf(termMs, termMs / 3);
+        return renewalReply(termMs, termMs / 3);
       };
     });
     await bench.clock.advance(40 * termMs);
@@ -185,9 +186,9 @@ describe("failed renewals", () => {
     const bench = await held(
       (coordinator, clock) => {
         coordinator.answers.renew = async () => {
-          if (coordinator.count("renew") > 1) return termOf(3000, 1000);
+          if (coordinator.count("renew") > 1) return renewalReply(3000, 1000);
           await clock.sleep(8000);
-          return termOf(60_000, 20_000);
+          return renewalReply(60_000, 20_000);
         };
       },
       { onTerm: ({ sentAt }) => sent.push(sentAt) },
@@ -199,10 +200,14 @@ describe("failed renewals", () => {
   });
 
   it("loses the lease on a late rejection, but ignores a late transient failure", async () => {
-    const answers = [problemOf("store_unavailable"), termOf(), problemOf("lost", { reason: "forced" })];
+    const answers = [
+      problemReply("store_unavailable"),
+      renewalReply(),
+      problemReply("lost", { reason: "forced" }),
+    ];
     const bench = await held((coordinator, clock) => {
       coordinator.answers.renew = async () => {
-        const answer = answers[coordinator.count("renew") - 1] ?? termOf();
+        const answer = answers[coordinator.count("renew") - 1] ?? renewalReply();
         if (answer !== answers[1]) await clock.sleep(4000);
         return answer;
       };
@@ -216,7 +221,7 @@ describe("failed renewals", () => {
   it("retries a renewal with an unknown outcome and keeps the lease", async () => {
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () =>
-        coordinator.count("renew") % 2 === 1 ? problemOf("outcome_unknown") : termOf();
+        coordinator.count("renew") % 2 === 1 ? problemReply("outcome_unknown") : renewalReply();
     });
     await bench.clock.advance(120_000);
     expect(state(bench)).toBe("held");
@@ -227,9 +232,9 @@ describe("failed renewals", () => {
   it("keeps retrying through 503 responses and refused connections", async () => {
     const bench = await held((coordinator, clock) => {
       coordinator.answers.renew = () => {
-        if (clock.mono() > 13_000) return termOf();
+        if (clock.mono() > 13_000) return renewalReply();
         return coordinator.count("renew") % 2 === 1
-          ? problemOf("store_unavailable", { retryAfterMs: 60_000 })
+          ? problemReply("store_unavailable", { retryAfterMs: 60_000 })
           : { silent: "connection refused" };
       };
     });
@@ -243,7 +248,8 @@ describe("failed renewals", () => {
 
   it("stays uncertain after an authentication error, because the bearer token may be rotated", async () => {
     const bench = await held((coordinator, clock) => {
-      coordinator.answers.renew = () => (clock.mono() < 9000 ? problemOf("unauthenticated") : termOf());
+      coordinator.answers.renew = () =>
+        clock.mono() < 9000 ? problemReply("unauthenticated") : renewalReply();
     });
     await bench.clock.advance(8000);
     expect(bench.holding.view()).toMatchObject({ state: "uncertain", trouble: expect.any(String) });
@@ -271,7 +277,7 @@ describe("a rejected renewal", () => {
     "loses the lease with reason %s",
     async (reason) => {
       const bench = await held((coordinator) => {
-        coordinator.answers.renew = () => problemOf("lost", { reason });
+        coordinator.answers.renew = () => problemReply("lost", { reason });
       });
       await bench.clock.advance(5000);
       expect(bench.holding.view()).toMatchObject({ state: "lost", reason });
@@ -284,13 +290,13 @@ describe("a rejected renewal", () => {
 
 describe("a suspended process", () => {
   it("detects the loss before processing pending responses", async () => {
-    const answer = Promise.withResolvers<ReturnType<typeof termOf>>();
+    const answer = Promise.withResolvers<ReturnType<typeof renewalReply>>();
     const bench = await held((coordinator) => {
       coordinator.answers.renew = () => answer.promise;
     });
     await bench.clock.advance(6000);
     bench.clock.suspend(40_000);
-    answer.resolve(termOf());
+    answer.resolve(renewalReply());
     expect(state(bench)).toBe("lost");
     await bench.clock.advance(60_000);
     expect(bench.states).toEqual(["held", "lost"]);
@@ -300,7 +306,7 @@ describe("a suspended process", () => {
     const bench = await held((coordinator, clock) => {
       coordinator.answers.renew = async () => {
         await clock.sleep(1000);
-        return termOf();
+        return renewalReply();
       };
     });
     await bench.clock.advance(5500);
@@ -382,7 +388,7 @@ describe("a lease resumed after a restart", () => {
   ): Bench =>
     begin(prepare, {
       attempt: "0f8fad5b-d9cb-469f-a165-70867728950e",
-      resume: { grant: grantOf(41n).value, safeForMs },
+      resume: { grant: grantReply(41n).value, safeForMs },
     });
 
   it("is uncertain until an immediate renewal succeeds, and needs no acquire", async () => {

@@ -4,7 +4,7 @@
  * src/core/hold.ts defines the state machine; this file feeds it events. A request without a response is retried with
  * the same attempt, so it belongs to the same acquisition whether or not the first was applied.
  */
-import { traceIdOf } from "../api/headers.ts";
+import { deriveTraceId } from "../api/headers.ts";
 import type { Hold } from "../core/hold.ts";
 import type { LossReason } from "../core/loss.ts";
 import { after, elapsed, monoTime } from "../core/time.ts";
@@ -14,22 +14,22 @@ import type { RuntimeDeps } from "../runtime/deps.ts";
 import { findAbandonedGrant, mayHaveCommitted } from "./abandoned-grant.ts";
 import type { CoordinatorClient, Reply } from "./client.ts";
 import {
-  answerMs,
+  acquireResponseMs,
   releaseMs,
-  renewAnswerMs,
-  renewEveryMs,
+  renewTimeoutMs,
+  renewalIntervalMs,
   renewLateMs,
   renewRetryMs,
-  settleMs,
+  transientRetryMs,
 } from "./backoff.ts";
-import { type HoldNotes, type HoldView, makeRight } from "./lease.ts";
+import { type HoldNotes, type HoldView, makeLeaseTracker } from "./lease.ts";
 import {
-  type AcquireAnswer,
+  type AcquireLoopResult,
   type HoldOptions,
   type KnownGrant,
   type NoGrant,
   type Resume,
-  slept,
+  sleepUnlessAborted,
   untilGranted,
   type WaitEnd,
 } from "./wait.ts";
@@ -93,21 +93,21 @@ const start = (
   const { resource, label, resume } = options;
   const attempt = options.attempt ?? random.uuid();
   let known: KnownGrant | undefined;
-  const logFields = () => ({ holder: known?.holder, token: known?.token, traceId: traceIdOf(attempt) });
-  const right = makeRight({ resource, first: firstOf(resume, clock), clock, log, logFields });
+  const logFields = () => ({ holder: known?.holder, token: known?.token, traceId: deriveTraceId(attempt) });
+  const tracker = makeLeaseTracker({ resource, first: initialHold(resume, clock), clock, log, logFields });
   const granted = Promise.withResolvers<WaitEnd>();
   /** Aborted to stop all requests: on loss, after a failed wait, or on release. */
   const over = new AbortController();
   const stop = (): void => over.abort();
-  right.lost.addEventListener("abort", stop, { once: true });
-  const giveUpAt = after(clock.mono(), Math.max(options.waitMs ?? Infinity, settleMs));
+  tracker.lost.addEventListener("abort", stop, { once: true });
+  const giveUpAt = after(clock.mono(), Math.max(options.waitMs ?? Infinity, transientRetryMs));
   let maybeCommitted = false;
   let waiting = true;
 
   const endWait = (end: WaitEnd): void => {
     waiting = false;
     signal?.removeEventListener("abort", giveUp);
-    if (end.kind !== "granted") right.step({ kind: "released" });
+    if (end.kind !== "granted") tracker.step({ kind: "released" });
     granted.resolve(end);
   };
   const giveUp = (): void => {
@@ -120,7 +120,7 @@ const start = (
     const reply = await client.acquire(
       resource,
       { attempt, waitMs, waitedMs, label },
-      waitMs + answerMs,
+      waitMs + acquireResponseMs,
       over.signal,
     );
     maybeCommitted ||= mayHaveCommitted(reply);
@@ -132,25 +132,25 @@ const start = (
   const run = async (): Promise<void> => {
     const end =
       resume === undefined
-        ? await untilGranted({ options, clock, random, right, over: over.signal, acquire })
-        : takeUp(resume);
+        ? await untilGranted({ options, clock, random, tracker, over: over.signal, acquire })
+        : resumeGrant(resume);
     if (end.kind === "granted") {
       if (resume === undefined) acceptGrant(end);
       await keepRenewing(end);
     }
-    if (waiting) endWait(withoutRight(right.now(), end));
+    if (waiting) endWait(toNoGrant(tracker.now(), end));
   };
 
-  const takeUp = ({ grant }: Resume): AcquireAnswer => {
+  const resumeGrant = ({ grant }: Resume): AcquireLoopResult => {
     known = { ...grant, sentAt: after(clock.mono(), -grant.leaseDurationMs) };
-    right.now(notesOf(grant));
+    tracker.now(notesOf(grant));
     return { kind: "granted", ...known };
   };
 
   const acceptGrant = (answer: KnownGrant): void => {
     known = answer;
     const { token, sentAt, leaseDurationMs: termMs, configuredDurationMs: configuredMs } = answer;
-    right.step({ kind: "answered", token, sentAt, termMs, configuredMs }, notesOf(answer));
+    tracker.step({ kind: "answered", token, sentAt, termMs, configuredMs }, notesOf(answer));
     options.onTerm?.(answer);
   };
 
@@ -159,21 +159,21 @@ const start = (
     const cause = errorOf(error);
     log.error({ resource, attempt, error: cause }, "the holder's loop failed");
     endWait({ kind: "unreachable", detail: cause.message });
-    right.step({ kind: "doubt" });
+    tracker.step({ kind: "doubt" });
   };
 
   /** Renews until the lease is lost or released. A grant with too little time left is renewed before it is reported. */
   const keepRenewing = async (grant: KnownGrant): Promise<void> => {
     const { token } = grant;
     const notes = notesOf(grant);
-    let everyMs = renewEveryMs(grant);
-    let next = right.now().state === "renewing" ? clock.mono() : after(grant.sentAt, everyMs);
+    let intervalMs = renewalIntervalMs(grant);
+    let next = tracker.now().state === "renewing" ? clock.mono() : after(grant.sentAt, intervalMs);
     /** Send time of the newest successful renewal. */
     let answered = grant.sentAt;
     let failures = 0;
 
     const reportHeld = (): void => {
-      if (waiting && !over.signal.aborted && right.now().state === "held")
+      if (waiting && !over.signal.aborted && tracker.now().state === "held")
         endWait({ ...grant, kind: "granted" });
     };
 
@@ -186,23 +186,23 @@ const start = (
         if (sentAt < answered) return;
         answered = sentAt;
         failures = 0;
-        everyMs = renewEveryMs(value);
-        next = after(sentAt, everyMs);
-        right.step({ kind: "answered", token, sentAt, termMs: value.leaseDurationMs }, notes);
+        intervalMs = renewalIntervalMs(value);
+        next = after(sentAt, intervalMs);
+        tracker.step({ kind: "answered", token, sentAt, termMs: value.leaseDurationMs }, notes);
         options.onTerm?.({ ...grant, ...value, sentAt });
         return reportHeld();
       }
       const problem = reply.kind === "refused" ? reply.problem : undefined;
       if (problem?.code === "lost") {
         const reason = problem.reason ?? "superseded";
-        return void right.step({ kind: "refused", reason }, { ...notes, trouble: problem.detail });
+        return void tracker.step({ kind: "refused", reason }, { ...notes, trouble: problem.detail });
       }
       // If an earlier renewal succeeded meanwhile, the next one is not due yet.
       if (late || clock.mono() < next) return;
       failures += 1;
       const detail = reply.kind === "refused" ? reply.problem.detail : reply.message;
-      next = after(clock.mono(), renewRetryMs(failures, everyMs, problem?.retryAfterMs, random));
-      const { state } = right.step({ kind: "doubt" }, { ...notes, trouble: detail });
+      next = after(clock.mono(), renewRetryMs(failures, intervalMs, problem?.retryAfterMs, random));
+      const { state } = tracker.step({ kind: "doubt" }, { ...notes, trouble: detail });
       log.warn({ resource, attempt, error: detail }, "a renewal failed");
       if (state !== "renewing" || clock.mono() < giveUpAt) return;
       endWait({ kind: "unreachable", detail, ...(problem && { code: problem.code }) });
@@ -212,22 +212,30 @@ const start = (
     reportHeld();
     for (;;) {
       const due = next;
-      await slept(clock, elapsed(clock.mono(), due), over.signal);
+      await sleepUnlessAborted(clock, elapsed(clock.mono(), due), over.signal);
       // After a suspension this timer can fire before the deadline timer, so check the deadline first.
-      right.now();
+      tracker.now();
       if (over.signal.aborted) return;
       // An overdue renewal succeeded during the sleep.
       if (next !== due) continue;
-      const asked = client.renew(resource, held(token), renewAnswerMs(everyMs), over.signal, failures > 0);
-      const reply = await inTime(clock, asked, renewLateMs(everyMs), (late) => handleReply(late, true));
+      const pendingReply = client.renew(
+        resource,
+        held(token),
+        renewTimeoutMs(intervalMs),
+        over.signal,
+        failures > 0,
+      );
+      const reply = await withSoftTimeout(clock, pendingReply, renewLateMs(intervalMs), (late) =>
+        handleReply(late, true),
+      );
       handleReply(reply, false);
     }
   };
 
-  const giveBack = async (): Promise<ReleaseEnd> => {
+  const releaseLease = async (): Promise<ReleaseEnd> => {
     stop();
     await running;
-    const hold = right.now();
+    const hold = tracker.now();
     if (known === undefined) {
       const token = maybeCommitted
         ? await findAbandonedGrant({ client, clock }, resource, attempt)
@@ -237,7 +245,7 @@ const start = (
     }
     if (hold.state === "lost" && hold.reason !== "deadline") return { kind: "gone", reason: hold.reason };
     const reply = await client.release(resource, held(known.token), releaseMs);
-    right.step({ kind: "released" });
+    tracker.step({ kind: "released" });
     switch (reply.kind) {
       case "ok":
         return reply.value.released ? { kind: "released" } : { kind: "gone", reason: reply.value.reason };
@@ -251,7 +259,7 @@ const start = (
   const running = run().catch(failed);
   let releasing: Promise<ReleaseEnd> | undefined;
   const release = async (): Promise<ReleaseEnd> => {
-    const end = await (releasing ??= giveBack());
+    const end = await (releasing ??= releaseLease());
     if (end.kind === "unknown") releasing = undefined;
     return end;
   };
@@ -259,21 +267,24 @@ const start = (
     resource,
     attempt,
     granted: granted.promise,
-    lost: right.lost,
-    view: right.view,
-    subscribe: right.subscribe,
+    lost: tracker.lost,
+    view: tracker.view,
+    subscribe: tracker.subscribe,
     letGo() {
       stop();
-      right.step({ kind: "doubt" }, { ...right.notes(), trouble: "the lease is no longer being renewed" });
+      tracker.step(
+        { kind: "doubt" },
+        { ...tracker.notes(), trouble: "the lease is no longer being renewed" },
+      );
     },
     release,
   };
 };
 
 /** Resolves with the reply, or with `silent` after `lateMs`. A reply that arrives after that is passed to `late`. */
-const inTime = <T>(
+const withSoftTimeout = <T>(
   clock: Clock,
-  asked: Promise<Reply<T>>,
+  pendingReply: Promise<Reply<T>>,
   lateMs: number,
   late: (reply: Reply<T>) => void,
 ): Promise<Reply<T>> =>
@@ -287,11 +298,11 @@ const inTime = <T>(
       });
       settle = late;
     });
-    asked.finally(cancel).then((reply) => settle(reply), reject);
+    pendingReply.finally(cancel).then((reply) => settle(reply), reject);
   });
 
 /** The initial state. A lease resumed from an earlier process is uncertain until it is renewed. */
-const firstOf = (resume: Resume | undefined, clock: Clock): Hold =>
+const initialHold = (resume: Resume | undefined, clock: Clock): Hold =>
   resume === undefined
     ? { state: "waiting" }
     : {
@@ -302,7 +313,7 @@ const firstOf = (resume: Resume | undefined, clock: Clock): Hold =>
       };
 
 /** The result of a wait that ended without a usable lease. */
-const withoutRight = (hold: Hold, end: AcquireAnswer): NoGrant => {
+const toNoGrant = (hold: Hold, end: AcquireLoopResult): NoGrant => {
   if (hold.state === "lost") return { kind: "lost", reason: hold.reason };
   return end.kind === "granted" ? { kind: "given_up" } : end;
 };

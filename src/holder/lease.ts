@@ -6,7 +6,14 @@
  */
 import { FencelineError } from "../core/error.ts";
 import type { Guarantee } from "../core/resource.ts";
-import { type Hold, type HoldEvent, type HoldState, safeForMs, shownState, stepHold } from "../core/hold.ts";
+import {
+  type Hold,
+  type HoldEvent,
+  type HoldState,
+  safeForMs,
+  reportedState,
+  stepHold,
+} from "../core/hold.ts";
 import type { LossReason } from "../core/loss.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
@@ -56,7 +63,7 @@ export type HoldNotes = Pick<
   "guarantee" | "openEffects" | "waitingFor" | "ahead" | "detail" | "trouble"
 >;
 
-export interface Right {
+export interface LeaseTracker {
   /** Applies `event`, replaces the notes if given, notifies listeners of any change and returns the new state. */
   step: (event: HoldEvent, notes?: HoldNotes) => Hold;
   /** Like {@link step}, but only checks the deadline. */
@@ -69,7 +76,7 @@ export interface Right {
   readonly lost: AbortSignal;
 }
 
-interface RightDeps {
+interface LeaseTrackerDeps {
   resource: string;
   /** The initial state. */
   first: Hold;
@@ -81,7 +88,13 @@ interface RightDeps {
 
 const tick: HoldEvent = { kind: "tick" };
 
-export const makeRight = ({ resource, first, clock, log, logFields }: RightDeps): Right => {
+export const makeLeaseTracker = ({
+  resource,
+  first,
+  clock,
+  log,
+  logFields,
+}: LeaseTrackerDeps): LeaseTracker => {
   const lost = new AbortController();
   const listeners = new Set<(view: HoldView) => void>();
   let hold = first;
@@ -91,7 +104,7 @@ export const makeRight = ({ resource, first, clock, log, logFields }: RightDeps)
 
   const viewOf = (hold: Hold, now: MonoTime): HoldView => ({
     ...notes,
-    state: shownState(hold),
+    state: reportedState(hold),
     safeForMs: safeForMs(hold, now),
     ...(hold.state === "held" || hold.state === "uncertain" ? { token: hold.token } : {}),
     ...(hold.state === "lost" ? { reason: hold.reason } : {}),

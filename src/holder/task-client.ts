@@ -4,7 +4,7 @@ import { elapsed } from "../core/time.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { acquireRetryMs } from "./backoff.ts";
 import { call, type ClientDeps, type HeldBody, heldJson, pathOf, type Reply } from "./client.ts";
-import { slept } from "./wait.ts";
+import { sleepUnlessAborted } from "./wait.ts";
 import { isFields } from "./wire.ts";
 
 export interface TaskCheckpoint {
@@ -21,7 +21,7 @@ export interface TaskSeen {
   checkpoint?: TaskCheckpoint;
 }
 
-interface Begun {
+interface BeginResult {
   checkpoint?: TaskCheckpoint;
 }
 
@@ -39,29 +39,29 @@ export const parseCheckpoint = (from: unknown): TaskCheckpoint | undefined => {
   return isCount && typeof value === "string" ? { sequence, value } : undefined;
 };
 
-const withCheckpoint = (from: unknown): Begun => {
+const withCheckpoint = (from: unknown): BeginResult => {
   const checkpoint = parseCheckpoint(from);
   return checkpoint === undefined ? {} : { checkpoint };
 };
 
-const readSeen = (body: unknown): TaskSeen | undefined => {
+const parseTaskSnapshot = (body: unknown): TaskSeen | undefined => {
   const { resource, state, reason, checkpoint } = fieldsOf(body);
   return typeof resource === "string" && typeof state === "string" && typeof reason === "string"
     ? { resource, state, reason, ...withCheckpoint(checkpoint) }
     : undefined;
 };
 
-const readBegun = (body: unknown) => {
+const parseBeginResult = (body: unknown) => {
   const { id, checkpoint } = fieldsOf(body);
   return typeof id === "string" ? withCheckpoint(checkpoint) : undefined;
 };
 
-const readKept = (body: unknown) => {
+const parseCheckpointResult = (body: unknown) => {
   const { sequence } = fieldsOf(body);
   return typeof sequence === "number" ? { sequence } : undefined;
 };
 
-const of = (task: string, verb = "") => pathOf("tasks", task, verb);
+const taskPath = (task: string, verb = "") => pathOf("tasks", task, verb);
 
 /** Converts the token in a request body to its wire format. */
 const json = (body: HeldBody) => ({ ...body, ...heldJson(body) });
@@ -71,41 +71,41 @@ type End = HeldBody & { outcome: "Succeeded" | "Failed" | "Moved"; reason?: stri
 /** `task` is `namespace/name`. Each call ends within `timeoutMs`, or as soon as `signal` is aborted. */
 export const makeTaskClient = (deps: ClientDeps) => ({
   read: (task: string, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, of(task), readSeen, { timeoutMs, signal }),
+    call(deps, taskPath(task), parseTaskSnapshot, { timeoutMs, signal }),
   /** Work on the task must not start until this succeeds. `id` is the name of the Job, if any. */
   begin: (
     task: string,
     body: HeldBody & { id?: string; working?: boolean },
     timeoutMs: number,
     signal?: AbortSignal,
-  ) => call(deps, of(task, "/begin"), readBegun, { body: json(body), timeoutMs, signal }),
+  ) => call(deps, taskPath(task, "/begin"), parseBeginResult, { body: json(body), timeoutMs, signal }),
   checkpoint: (task: string, body: HeldBody & TaskCheckpoint, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, of(task, "/checkpoint"), readKept, { body: json(body), timeoutMs, signal }),
+    call(deps, taskPath(task, "/checkpoint"), parseCheckpointResult, { body: json(body), timeoutMs, signal }),
   end: (task: string, body: End, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, of(task, "/end"), readSeen, { body: json(body), timeoutMs, signal }),
+    call(deps, taskPath(task, "/end"), parseTaskSnapshot, { body: json(body), timeoutMs, signal }),
   decide: (task: string, body: DecisionBody, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, of(task, "/decide"), readSeen, { body, timeoutMs, signal }),
+    call(deps, taskPath(task, "/decide"), parseTaskSnapshot, { body, timeoutMs, signal }),
 });
 
 export type TaskClient = ReturnType<typeof makeTaskClient>;
 
 /** Any unsuccessful reply. */
-export type Unanswered = Exclude<Reply<never>, { kind: "ok" }>;
+export type FailedReply = Exclude<Reply<never>, { kind: "ok" }>;
 
 /** Retries transient failures for `forMs`, or until `signal` is aborted. Every task request is safe to repeat. */
-export const insist = async <T>(
-  { clock, random, onPause }: { clock: Clock; random: Random; onPause?: (reply: Unanswered) => void },
+export const retryTransient = async <T>(
+  { clock, random, onPause }: { clock: Clock; random: Random; onPause?: (reply: FailedReply) => void },
   forMs: number,
-  ask: () => Promise<Reply<T>>,
+  sendRequest: () => Promise<Reply<T>>,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<Reply<T>> => {
   const started = clock.mono();
   for (let failures = 1; ; failures += 1) {
-    const reply = await ask();
+    const reply = await sendRequest();
     if (reply.kind === "ok") return reply;
-    const passes = reply.kind === "silent" ? !reply.lasting : reply.problem.retryAfterMs !== undefined;
-    if (!passes || elapsed(started, clock.mono()) >= forMs) return reply;
+    const isTransient = reply.kind === "silent" ? !reply.lasting : reply.problem.retryAfterMs !== undefined;
+    if (!isTransient || elapsed(started, clock.mono()) >= forMs) return reply;
     onPause?.(reply);
-    if (!(await slept(clock, acquireRetryMs(failures, undefined, random), signal))) return reply;
+    if (!(await sleepUnlessAborted(clock, acquireRetryMs(failures, undefined, random), signal))) return reply;
   }
 };

@@ -3,20 +3,23 @@ import { describe, expect, it } from "vitest";
 import { type FakeClock, makeFakeClock, makeFakeRandom, settle } from "../../test/support/clock.ts";
 import {
   type FakeCoordinator,
-  grantOf,
+  grantReply,
   hangs,
   makeFakeCoordinator,
-  problemOf,
-  type Said,
-  termOf,
+  problemReply,
+  type ScriptedReply,
+  renewalReply,
 } from "../../test/support/fake-coordinator.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { makeHolder } from "./holder.ts";
 import type { HoldOptions, WaitEnd } from "./wait.ts";
-import type { Grant, ProblemAnswer } from "./wire.ts";
+import type { Grant, ProblemResponse } from "./wire.ts";
 
 const begin = (
-  acquire: (coordinator: FakeCoordinator, clock: FakeClock) => Promise<Said<Grant>> | Said<Grant>,
+  acquire: (
+    coordinator: FakeCoordinator,
+    clock: FakeClock,
+  ) => Promise<ScriptedReply<Grant>> | ScriptedReply<Grant>,
   options: Partial<HoldOptions> = {},
 ) => {
   const clock = makeFakeClock();
@@ -36,7 +39,7 @@ const begin = (
   return { clock, coordinator, holding, states, giveUp, seen };
 };
 
-const busy = () => problemOf("busy", { holder: "user:abc/other", ahead: 2, retryAfterMs: 1000 });
+const busy = () => problemReply("busy", { holder: "user:abc/other", ahead: 2, retryAfterMs: 1000 });
 
 /** Returns busy after the requested wait, as the coordinator does. */
 const busyAfterWait = async (coordinator: FakeCoordinator, clock: FakeClock) => {
@@ -47,7 +50,7 @@ const busyAfterWait = async (coordinator: FakeCoordinator, clock: FakeClock) => 
 describe("waiting for another holder", () => {
   it("sends one immediate request, then long-polls with the same attempt until granted", async () => {
     const bench = begin((coordinator, clock) =>
-      clock.mono() < 100_000 ? busyAfterWait(coordinator, clock) : grantOf(42n),
+      clock.mono() < 100_000 ? busyAfterWait(coordinator, clock) : grantReply(42n),
     );
     await bench.clock.advance(0);
     expect(bench.holding.view()).toMatchObject({ state: "waiting", waitingFor: "user:abc/other", ahead: 2 });
@@ -96,7 +99,7 @@ describe("waiting for another holder", () => {
   });
 
   it("does not use a grant that races with the abort, and releases it", async () => {
-    const bench = begin(() => grantOf(7n));
+    const bench = begin(() => grantReply(7n));
     bench.holding.subscribe(() => bench.giveUp.abort());
     await settle();
     expect(bench.seen.end).toEqual({ kind: "given_up" });
@@ -111,7 +114,7 @@ describe("transient errors", () => {
     async (code) => {
       const bench = begin(
         (coordinator) =>
-          coordinator.count("acquire") < 4 ? problemOf(code, { retryAfterMs: 0 }) : grantOf(5n),
+          coordinator.count("acquire") < 4 ? problemReply(code, { retryAfterMs: 0 }) : grantReply(5n),
         { waitMs: 0 },
       );
       await bench.clock.advance(10_000);
@@ -120,14 +123,14 @@ describe("transient errors", () => {
     },
   );
 
-  it.each<[ProblemAnswer["code"], WaitEnd["kind"]]>([
+  it.each<[ProblemResponse["code"], WaitEnd["kind"]]>([
     ["boundary_closed", "refused"],
     ["not_ready", "refused"],
     ["outcome_unknown", "unreachable"],
     ["store_unavailable", "unreachable"],
     ["overloaded", "busy"],
   ])("persistent %s ends the wait as %s after a bounded number of requests", async (code, kind) => {
-    const bench = begin(() => problemOf(code), { waitMs: 5000 });
+    const bench = begin(() => problemReply(code), { waitMs: 5000 });
     await bench.clock.advance(20_000);
     expect(bench.seen.end).toMatchObject({ kind });
     expect(bench.coordinator.count("acquire")).toBeLessThan(12);
@@ -135,7 +138,7 @@ describe("transient errors", () => {
 
   it("retries with the same attempt after a lost response", async () => {
     const bench = begin((coordinator) =>
-      coordinator.count("acquire") === 1 ? { silent: "reset" } : grantOf(9n),
+      coordinator.count("acquire") === 1 ? { silent: "reset" } : grantReply(9n),
     );
     await bench.clock.advance(1000);
     expect(bench.seen.end).toMatchObject({ kind: "granted", token: 9n });
@@ -166,7 +169,7 @@ describe("errors that end the wait", () => {
     "issuer_mismatch",
     "a_code_of_the_future",
   ])("returns %s immediately with its detail", async (code) => {
-    const bench = begin(() => problemOf(code));
+    const bench = begin(() => problemReply(code));
     await settle();
     expect(bench.seen.end).toEqual({ kind: "refused", code, detail: `${code}, says the test` });
     expect(bench.holding.view().state).toBe("released");
@@ -174,7 +177,7 @@ describe("errors that end the wait", () => {
   });
 
   it("returns lost for an attempt that has already ended", async () => {
-    const bench = begin(() => problemOf("lost", { reason: "forced" }));
+    const bench = begin(() => problemReply("lost", { reason: "forced" }));
     await settle();
     expect(bench.seen.end).toEqual({ kind: "lost", reason: "forced" });
     expect(bench.holding.view()).toMatchObject({ state: "lost", reason: "forced" });
@@ -201,7 +204,7 @@ const beginLate = (renew: FakeCoordinator["answers"]["renew"], options: Partial<
   const bench = begin(async (coordinator, clock) => {
     if (coordinator.count("acquire") === 1) return busy();
     await clock.sleep(20_000);
-    return grantOf(42n);
+    return grantReply(42n);
   }, options);
   bench.coordinator.answers.renew = renew;
   return bench;
@@ -209,20 +212,20 @@ const beginLate = (renew: FakeCoordinator["answers"]["renew"], options: Partial<
 
 describe("a grant received after its deadline", () => {
   it("is renewed immediately and becomes held only when the renewal succeeds", async () => {
-    const answer = Promise.withResolvers<ReturnType<typeof termOf>>();
+    const answer = Promise.withResolvers<ReturnType<typeof renewalReply>>();
     const bench = beginLate(() => answer.promise);
     await bench.clock.advance(20_000);
     expect(bench.coordinator.count("renew")).toBe(1);
     expect(bench.holding.view().state).toBe("waiting");
     expect(bench.seen.end).toBeUndefined();
-    answer.resolve(termOf());
+    answer.resolve(renewalReply());
     await settle();
     expect(bench.seen.end).toMatchObject({ kind: "granted", token: 42n });
     expect(bench.states).toEqual(["waiting", "held"]);
   });
 
   it("is lost if the renewal is rejected", async () => {
-    const bench = beginLate(() => problemOf("lost", { reason: "superseded" }));
+    const bench = beginLate(() => problemReply("lost", { reason: "superseded" }));
     await bench.clock.advance(20_000);
     expect(bench.seen.end).toEqual({ kind: "lost", reason: "superseded" });
     expect(bench.states).toEqual(["waiting", "lost"]);
@@ -273,13 +276,13 @@ describe("arbitrary responses and delays", () => {
           /** The latest expiry granted, measured from when its request was sent. */
           let promised = 0;
           let next = 0;
-          const answer = async <T>(value: T, termMs: (value: T) => number): Promise<Said<T>> => {
+          const answer = async <T>(value: T, termMs: (value: T) => number): Promise<ScriptedReply<T>> => {
             const sentAt = clock.mono();
             const { delay, say } = steps[next++ % steps.length] as Step;
             await clock.sleep(delay);
-            if (say === "lost") return problemOf("lost", { reason: "superseded" });
+            if (say === "lost") return problemReply("lost", { reason: "superseded" });
             if (say === "silent") return { silent: "reset" };
-            if (say === "unknown") return problemOf("outcome_unknown");
+            if (say === "unknown") return problemReply("outcome_unknown");
             promised = Math.max(promised, sentAt + termMs(value));
             return { value };
           };
@@ -288,7 +291,7 @@ describe("arbitrary responses and delays", () => {
             return { leaseDurationMs: term, renewAfterMs: Math.floor(term / 3) };
           };
           coordinator.answers.acquire = () =>
-            answer({ ...grantOf(3n).value, ...term() }, (grant) => grant.leaseDurationMs);
+            answer({ ...grantReply(3n).value, ...term() }, (grant) => grant.leaseDurationMs);
           coordinator.answers.renew = () => answer(term(), (value) => value.leaseDurationMs);
           const holder = makeHolder({
             client: coordinator,
@@ -298,7 +301,7 @@ describe("arbitrary responses and delays", () => {
           });
           const holding = holder.hold({ resource: "shop/orders" });
           let lost = false;
-          const judge = (): void => {
+          const checkInvariants = (): void => {
             const view = holding.view();
             const believes = view.state === "held" || view.state === "uncertain";
             const safe = believes ? promised - clock.mono() : 0;
@@ -315,12 +318,12 @@ describe("arbitrary responses and delays", () => {
           for (const { ms, suspended } of times) {
             if (suspended) clock.suspend(ms);
             else await clock.advance(ms);
-            judge();
+            checkInvariants();
           }
           const released = holding.release();
           await clock.advance(3000);
           await released;
-          judge();
+          checkInvariants();
           expect(holding.view().state).toBe(lost ? "lost" : "released");
         },
       ),

@@ -3,9 +3,9 @@ import type { LossReason } from "../core/loss.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import type { Reply } from "./client.ts";
-import { acquireRetryMs, longestPollMs, settleMs } from "./backoff.ts";
-import type { Right } from "./lease.ts";
-import type { Grant, ProblemAnswer } from "./wire.ts";
+import { acquireRetryMs, maxPollMs, transientRetryMs } from "./backoff.ts";
+import type { LeaseTracker } from "./lease.ts";
+import type { Grant, ProblemResponse } from "./wire.ts";
 
 export interface HoldOptions {
   /** `namespace/name`. */
@@ -54,29 +54,29 @@ export interface KnownGrant extends Grant {
 }
 
 /** Sleeps for `ms` and returns true, or returns false as soon as `signal` is aborted. */
-export const slept = (clock: Clock, ms: number, signal: AbortSignal): Promise<boolean> =>
+export const sleepUnlessAborted = (clock: Clock, ms: number, signal: AbortSignal): Promise<boolean> =>
   clock.sleep(Math.max(0, ms), signal).then(
     () => !signal.aborted,
     () => false,
   );
 
-interface Asking {
+interface AcquireLoopDeps {
   options: HoldOptions;
   clock: Clock;
   random: Random;
-  right: Right;
+  tracker: LeaseTracker;
   over: AbortSignal;
   acquire: (waitMs: number, waitedMs: number) => Promise<Reply<Grant>>;
 }
 
 export type NoGrant = Exclude<WaitEnd, { kind: "granted" }>;
-export type AcquireAnswer = ({ kind: "granted" } & KnownGrant) | NoGrant;
+export type AcquireLoopResult = ({ kind: "granted" } & KnownGrant) | NoGrant;
 
 /**
- * How long to keep retrying this error, in milliseconds: `waitMs` for contention, at least {@link settleMs} for a
+ * How long to keep retrying this error, in milliseconds: `waitMs` for contention, at least {@link transientRetryMs} for a
  * transient coordinator failure, and 0 for a permanent error.
  */
-const patienceOf = ({ code }: ProblemAnswer, waitMs: number): number => {
+const retryBudgetMs = ({ code }: ProblemResponse, waitMs: number): number => {
   switch (code) {
     case "busy":
     case "overloaded":
@@ -85,7 +85,7 @@ const patienceOf = ({ code }: ProblemAnswer, waitMs: number): number => {
     case "not_ready":
     case "outcome_unknown":
     case "store_unavailable":
-      return Math.max(waitMs, settleMs);
+      return Math.max(waitMs, transientRetryMs);
     default:
       return 0;
   }
@@ -96,10 +96,10 @@ export const untilGranted = async ({
   options,
   clock,
   random,
-  right,
+  tracker,
   over,
   acquire,
-}: Asking): Promise<AcquireAnswer> => {
+}: AcquireLoopDeps): Promise<AcquireLoopResult> => {
   const { waitMs, contactMs } = options;
   const started = clock.mono();
   const spent = (): number => elapsed(started, clock.mono());
@@ -108,47 +108,47 @@ export const untilGranted = async ({
   // The first request does not wait, so that the current holder can be reported immediately.
   let pollMs = 0;
   for (;;) {
-    const askedAt = clock.mono();
+    const requestedAt = clock.mono();
     const reply = await acquire(pollMs, Math.floor(spent()));
     if (reply.kind === "ok") return { kind: "granted", ...reply.value, sentAt: reply.sentAt };
     if (over.aborted) return { kind: "given_up" };
     if (reply.kind === "refused" && reply.problem.code === "lost") {
       const reason = reply.problem.reason ?? "superseded";
-      right.step({ kind: "refused", reason });
+      tracker.step({ kind: "refused", reason });
       return { kind: "lost", reason };
     }
     let pauseMs: number;
     if (reply.kind === "silent") {
       if (!reached && (reply.lasting || spent() >= (contactMs ?? Infinity)))
         return { kind: "unreachable", detail: reply.message };
-      if (reached && spent() >= Math.max(waitMs ?? Infinity, settleMs))
+      if (reached && spent() >= Math.max(waitMs ?? Infinity, transientRetryMs))
         return { kind: "unreachable", detail: reply.message };
       failures += 1;
       pauseMs = acquireRetryMs(failures, undefined, random);
-      right.now({ trouble: reply.message });
+      tracker.now({ trouble: reply.message });
     } else {
       reached = true;
       const { problem } = reply;
-      const left = patienceOf(problem, waitMs ?? Infinity) - spent();
-      if (left <= 0) return outOfPatience(problem);
+      const left = retryBudgetMs(problem, waitMs ?? Infinity) - spent();
+      if (left <= 0) return toWaitFailure(problem);
       if (problem.code === "busy") {
         failures = 0;
         // Back off if the coordinator ended the long poll early.
-        const waited = elapsed(askedAt, clock.mono()) >= pollMs / 2;
+        const waited = elapsed(requestedAt, clock.mono()) >= pollMs / 2;
         pauseMs = waited ? 0 : acquireRetryMs(1, problem.retryAfterMs, random);
       } else {
         failures += 1;
         pauseMs = acquireRetryMs(failures, problem.retryAfterMs, random);
       }
       pauseMs = Math.min(pauseMs, left);
-      right.now(notesOf(problem));
+      tracker.now(notesOf(problem));
     }
-    if (pauseMs > 0 && !(await slept(clock, pauseMs, over))) return { kind: "given_up" };
-    pollMs = Math.round(Math.min(longestPollMs, Math.max(0, (waitMs ?? Infinity) - spent())));
+    if (pauseMs > 0 && !(await sleepUnlessAborted(clock, pauseMs, over))) return { kind: "given_up" };
+    pollMs = Math.round(Math.min(maxPollMs, Math.max(0, (waitMs ?? Infinity) - spent())));
   }
 };
 
-const notesOf = ({ code, detail, holder, holderName = holder, ahead }: ProblemAnswer) =>
+const notesOf = ({ code, detail, holder, holderName = holder, ahead }: ProblemResponse) =>
   code === "busy"
     ? {
         detail,
@@ -157,7 +157,7 @@ const notesOf = ({ code, detail, holder, holderName = holder, ahead }: ProblemAn
       }
     : { trouble: detail };
 
-const outOfPatience = ({ code, detail, holder }: ProblemAnswer): NoGrant => {
+const toWaitFailure = ({ code, detail, holder }: ProblemResponse): NoGrant => {
   switch (code) {
     case "busy":
     case "overloaded":

@@ -35,7 +35,7 @@ export interface ForceResult {
 }
 
 /** An error response. Unknown codes from a newer coordinator are preserved. */
-export interface ProblemAnswer {
+export interface ProblemResponse {
   code: ProblemCode | (string & {});
   detail: string;
   holder?: string | undefined;
@@ -112,7 +112,7 @@ export const readForce = (body: unknown): ForceResult | undefined => {
 };
 
 /** Parses `application/problem+json`. Returns undefined if the error is not Fenceline's. */
-export const readProblem = (body: unknown): ProblemAnswer | undefined => {
+export const readProblem = (body: unknown): ProblemResponse | undefined => {
   if (!isFields(body)) return undefined;
   const code = textOf(body["code"]);
   if (code === undefined || body["type"] !== `urn:fenceline:problem:${code}`) return undefined;

@@ -2,13 +2,13 @@ import { describe, expect, it } from "vitest";
 import { makeKubeClient } from "./client.ts";
 import { TransportError } from "./errors.ts";
 import { fencedResourceKind, leaseKind } from "./kinds.ts";
-import type { HttpAnswer, HttpRequest, Transport } from "./types.ts";
+import type { KubeHttpResponse, HttpRequest, Transport } from "./types.ts";
 
 const metadata = { name: "orders", namespace: "shop", uid: "u", resourceVersion: "7" };
 const lease = { metadata, spec: { holderIdentity: "user:a/1" } };
 const ref = { namespace: "shop", name: "orders" };
 
-const against = (answer: HttpAnswer | Error | ((request: HttpRequest) => HttpAnswer)) => {
+const against = (answer: KubeHttpResponse | Error | ((request: HttpRequest) => KubeHttpResponse)) => {
   const requests: HttpRequest[] = [];
   const transport: Transport = {
     source: "kubeconfig F, context C",
@@ -22,7 +22,7 @@ const against = (answer: HttpAnswer | Error | ((request: HttpRequest) => HttpAns
   return { client: makeKubeClient(transport), requests };
 };
 
-const json = (status: number, body: unknown, headers: Record<string, string> = {}): HttpAnswer => ({
+const json = (status: number, body: unknown, headers: Record<string, string> = {}): KubeHttpResponse => ({
   status,
   headers,
   body: typeof body === "string" ? body : JSON.stringify(body),

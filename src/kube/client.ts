@@ -1,10 +1,10 @@
 import { listSchema } from "../api/k8s.ts";
 import { TransportError } from "./errors.ts";
-import { badAnswer, answerError, pathOf, queryOf, statusOf } from "./http.ts";
+import { invalidResponseError, responseError, buildApiPath, buildQuery, parseStatus } from "./http.ts";
 import { formatJson, parseJson } from "./json.ts";
 import type {
   Draft,
-  HttpAnswer,
+  KubeHttpResponse,
   HttpRequest,
   Kind,
   KubeClient,
@@ -28,7 +28,7 @@ const writeTo = (
   sub: readonly string[] = [],
 ): HttpRequest => ({
   method: methods[verb],
-  path: pathOf(kind, namespace, ...(name === undefined ? [] : [name]), ...sub),
+  path: buildApiPath(kind, namespace, ...(name === undefined ? [] : [name]), ...sub),
   body: formatJson(body),
   ...(verb === "patch" && { contentType: "application/merge-patch+json" }),
   verb,
@@ -36,7 +36,7 @@ const writeTo = (
 });
 
 /** Adds `apiVersion` and `kind` to a draft. */
-const whole = <T extends KubeObject>({ group, version, kind }: Kind<T>, draft: Draft<T>): object => ({
+const withTypeMeta = <T extends KubeObject>({ group, version, kind }: Kind<T>, draft: Draft<T>): object => ({
   ...draft,
   apiVersion: group === "" ? version : `${group}/${version}`,
   kind,
@@ -44,7 +44,7 @@ const whole = <T extends KubeObject>({ group, version, kind }: Kind<T>, draft: D
 
 export const makeKubeClient = (transport: Transport): KubeClient => {
   /** Sends a read. If the caller aborts, throws the abort reason instead of a transport error. */
-  const send = async (request: HttpRequest, signal?: AbortSignal): Promise<HttpAnswer> => {
+  const send = async (request: HttpRequest, signal?: AbortSignal): Promise<KubeHttpResponse> => {
     try {
       return await transport.request(request, signal);
     } catch (error) {
@@ -53,12 +53,12 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
     }
   };
 
-  const parsed = <T>(request: HttpRequest, answer: HttpAnswer, parse: (value: unknown) => T): T => {
-    if (answer.status < 200 || answer.status > 299) throw answerError(request, answer, transport);
+  const parsed = <T>(request: HttpRequest, response: KubeHttpResponse, parse: (value: unknown) => T): T => {
+    if (response.status < 200 || response.status > 299) throw responseError(request, response, transport);
     try {
-      return parse(parseJson(answer.body));
+      return parse(parseJson(response.body));
     } catch (error) {
-      throw badAnswer(request, error);
+      throw invalidResponseError(request, error);
     }
   };
 
@@ -67,25 +67,25 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
     parse: (value: unknown) => T,
     signal: AbortSignal | undefined,
   ): Promise<WriteResult<T>> => {
-    let answer: HttpAnswer;
+    let response: KubeHttpResponse;
     try {
-      answer = await transport.request(request, signal);
+      response = await transport.request(request, signal);
     } catch (error) {
       if (!(error instanceof TransportError)) throw error;
       // A retry cannot fix a configuration error, so throw it. Its message names the file and field.
       if (!error.sent && error.code === "bad_config") throw error;
       return { outcome: error.sent ? "unknown" : "unavailable", message: error.message };
     }
-    if (answer.status >= 200 && answer.status <= 299) {
+    if (response.status >= 200 && response.status <= 299) {
       try {
-        return { outcome: "ok", object: parsed(request, answer, parse) };
+        return { outcome: "ok", object: parsed(request, response, parse) };
       } catch (error) {
         // Either the write was applied or an intermediary responded. The stored state is unknown.
         return { outcome: "unknown", message: messageOf(error) };
       }
     }
-    const { message, reason, retryAfterMs } = answerError(request, answer, transport);
-    const { status } = answer;
+    const { message, reason, retryAfterMs } = responseError(request, response, transport);
+    const { status } = response;
     // A response without a Status came from an intermediary and proves nothing about the object.
     const known = reason !== undefined;
     if (known && (status === 404 || status === 410)) return { outcome: "gone", message };
@@ -111,21 +111,22 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
         status: 400,
         message: `update of ${kind.plural} ${name}: not sent: metadata.uid and metadata.resourceVersion are required`,
       };
-    return write(writeTo("update", kind, draft.metadata, whole(kind, draft), sub), kind.parse, signal);
+    return write(writeTo("update", kind, draft.metadata, withTypeMeta(kind, draft), sub), kind.parse, signal);
   };
 
   return {
     async get<T extends KubeObject>(kind: Kind<T>, ref: Ref, signal?: AbortSignal) {
       const request: HttpRequest = {
         method: "GET",
-        path: pathOf(kind, ref.namespace, ref.name),
+        path: buildApiPath(kind, ref.namespace, ref.name),
         verb: "get",
         resource: kind.plural,
       };
-      const answer = await send(request, signal);
+      const response = await send(request, signal);
       // A 404 without a Status may not come from an API server, so it does not prove that the object is absent.
-      if (answer.status === 404 && statusOf(answer.body)?.reason === "NotFound") return { outcome: "absent" };
-      return { outcome: "found", object: parsed(request, answer, kind.parse) };
+      if (response.status === 404 && parseStatus(response.body)?.reason === "NotFound")
+        return { outcome: "absent" };
+      return { outcome: "found", object: parsed(request, response, kind.parse) };
     },
 
     async list<T extends KubeObject>(
@@ -136,7 +137,7 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
       const { namespace, ...query } = options;
       const request: HttpRequest = {
         method: "GET",
-        path: pathOf(kind, namespace) + queryOf(query),
+        path: buildApiPath(kind, namespace) + buildQuery(query),
         verb: "list",
         resource: kind.plural,
       };
@@ -148,13 +149,13 @@ export const makeKubeClient = (transport: Transport): KubeClient => {
           continue: page.metadata.continue === "" ? undefined : page.metadata.continue,
         };
       } catch (error) {
-        throw badAnswer(request, error);
+        throw invalidResponseError(request, error);
       }
     },
 
     create: (kind, draft, signal) =>
       write(
-        writeTo("create", kind, { namespace: draft.metadata.namespace }, whole(kind, draft)),
+        writeTo("create", kind, { namespace: draft.metadata.namespace }, withTypeMeta(kind, draft)),
         kind.parse,
         signal,
       ),

@@ -45,7 +45,7 @@ const config = (more: { cluster?: object; user?: object; context?: object; top?:
   );
 
 /** Returns the error from loading the configuration or its credentials. */
-const complaint = async (source: KubeSource): Promise<string> => {
+const loadError = async (source: KubeSource): Promise<string> => {
   try {
     await loadKubeConfig(source, clock).credentials.current();
   } catch (error) {
@@ -163,9 +163,9 @@ describe("an invalid kubeconfig produces a one-line error", () => {
       /service account .*namespace: there is no such file/,
     ],
   ])("%s", async (_name, source, line) => {
-    const said = await complaint(source);
-    expect(said).toMatch(line);
-    expect(said).toMatch(/^bad_config: /);
+    const errorText = await loadError(source);
+    expect(errorText).toMatch(line);
+    expect(errorText).toMatch(/^bad_config: /);
   });
 
   it("unreadable file", () => {
@@ -178,11 +178,11 @@ describe("an invalid kubeconfig produces a one-line error", () => {
   });
 
   it("reports a plugin that is missing, fails or prints invalid output as unauthorized", async () => {
-    expect(await complaint(exec("no-such-plugin"))).toMatch(
+    expect(await loadError(exec("no-such-plugin"))).toMatch(
       /^unauthorized: .*user\.exec returned no credentials: executable no-such-plugin not found: install it/,
     );
-    expect(await complaint(exec("false"))).toMatch(/^unauthorized: .*false ended with exit code 1/);
-    expect(await complaint(exec("echo", ["nonsense"]))).toMatch(/^unauthorized: .*no ExecCredential/);
+    expect(await loadError(exec("false"))).toMatch(/^unauthorized: .*false ended with exit code 1/);
+    expect(await loadError(exec("echo", ["nonsense"]))).toMatch(/^unauthorized: .*no ExecCredential/);
   });
 });
 
@@ -251,7 +251,7 @@ describe("a valid kubeconfig", () => {
       config({ user: { "auth-provider": { name: "oidc", config: settings } } });
     const { headers } = await load(oidc({ "id-token": idToken })).credentials.current();
     expect(headers).toEqual({ authorization: `Bearer ${idToken}` });
-    expect(await complaint(file(oidc({})))).toMatch(
+    expect(await loadError(file(oidc({})))).toMatch(
       /^unauthorized: .*auth-provider failed: it returned no token/,
     );
   });
@@ -287,7 +287,7 @@ describe("a valid kubeconfig", () => {
       config({ user: { "client-certificate-data": base64(old.cert), "client-key-data": base64(old.key) } }),
     );
     await access.credentials.current();
-    expect(access.credentials.complaint()).toMatch(
+    expect(access.credentials.explainUnauthorized()).toMatch(
       /users\[u\]\.user\.client-certificate expired at 2025-01-02/,
     );
   });

@@ -53,18 +53,18 @@ export interface Access {
   credentials: Credentials;
 }
 
-const serviceAccountFolder = "/var/run/secrets/kubernetes.io/serviceaccount";
+const serviceAccountDirectory = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 const read = (path: string): string => withFileError(`kubeconfig ${path}`, () => readFileSync(path, "utf8"));
 
 /** Formats the first validation issue with its field path. */
-const complaint = (error: z.ZodError, prefix: string): string => {
+const formatIssue = (error: z.ZodError, prefix: string): string => {
   const issue = error.issues[0];
   const path = issue?.path
     .map((part) => (typeof part === "number" ? `[${part}]` : `.${String(part)}`))
     .join("");
-  const said = issue?.code === "invalid_type" && issue.message.endsWith("received undefined");
-  return `${prefix}${path ?? ""} ${said ? "is missing" : `cannot be used: ${issue?.message}`}`.replace(
+  const isMissing = issue?.code === "invalid_type" && issue.message.endsWith("received undefined");
+  return `${prefix}${path ?? ""} ${isMissing ? "is missing" : `cannot be used: ${issue?.message}`}`.replace(
     /^\./,
     "",
   );
@@ -77,16 +77,16 @@ const parseYaml = (path: string, text: string) => {
   const value: unknown = document.toJS();
   if (value === null) throw badConfig(`kubeconfig ${path}: the file is empty`);
   const parsed = kubeconfigSchema.safeParse(value);
-  if (!parsed.success) throw badConfig(`kubeconfig ${path}: ${complaint(parsed.error, "")}`);
+  if (!parsed.success) throw badConfig(`kubeconfig ${path}: ${formatIssue(parsed.error, "")}`);
   return parsed.data;
 };
 
 /** Paths are relative to the file that names them. */
-const beside = (file: string, path: string): string => resolve(dirname(file), path);
+const resolveFromFile = (file: string, path: string): string => resolve(dirname(file), path);
 
 /** The absolute path of a PEM file, unless inline data overrides it. The library would prefer the file. */
 const pemFile = (file: string, data: string | undefined, path: string | undefined): string | undefined =>
-  data === undefined && path !== undefined ? beside(file, path) : undefined;
+  data === undefined && path !== undefined ? resolveFromFile(file, path) : undefined;
 
 const impersonation = (user: KubeconfigUser, field: string): Headers => {
   const { as: name, "as-uid": uid, "as-groups": groups, "as-user-extra": extra } = user;
@@ -139,8 +139,9 @@ const convertUser = (
     "client-key": pemFile(path, entry["client-key-data"], entry["client-key"]),
   };
   const [user = anonymous] = newUsers([{ name: "user", user: fields }]);
-  if (isStatic || !exec) return { user, tokenFile: entry.tokenFile && beside(path, entry.tokenFile) };
-  const command = exec.command.includes("/") ? beside(path, exec.command) : exec.command;
+  if (isStatic || !exec)
+    return { user, tokenFile: entry.tokenFile && resolveFromFile(path, entry.tokenFile) };
+  const command = exec.command.includes("/") ? resolveFromFile(path, exec.command) : exec.command;
   return { user, plugin: makePlugin({ ...plugin, exec: { ...exec, command }, field: `${field}.exec` }) };
 };
 
@@ -208,7 +209,7 @@ const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): 
       if (entry === undefined) continue;
       const parsed = schema.safeParse(entry);
       if (!parsed.success)
-        throw badConfig(`kubeconfig ${path}: ${complaint(parsed.error, `${list}[${wanted}]`)}`);
+        throw badConfig(`kubeconfig ${path}: ${formatIssue(parsed.error, `${list}[${wanted}]`)}`);
       return { ...parsed.data, path };
     }
     const known = configs.flatMap((each) => each[list].map((entry) => entry.name)).join(", ") || "none";
@@ -256,7 +257,7 @@ const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): 
 };
 
 const fromCluster = (source: Extract<KubeSource, { from: "cluster" }>, clock: Clock): Access => {
-  const { host, port, folder = serviceAccountFolder } = source;
+  const { host, port, folder = serviceAccountDirectory } = source;
   const tokenFile = join(folder, "token");
   const namespaceFile = join(folder, "namespace");
   const namespace = withFileError(

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom } from "../../test/support/clock.ts";
 import { makeLogger } from "../runtime/logger.ts";
-import { type EventRecorderOptions, makeEventRecorder, type Happening, type Subject } from "./events.ts";
+import { type EventRecorderOptions, makeEventRecorder, type KubeEventInput, type Subject } from "./events.ts";
 import type { WriteResult } from "./types.ts";
 
 const orders: Subject = {
@@ -25,11 +25,11 @@ const world = () => {
   const clock = makeFakeClock();
   const writes: Write[] = [];
   const lines: string[] = [];
-  let fate: (() => WriteResult<never> | undefined) | undefined;
+  let nextResult: (() => WriteResult<never> | undefined) | undefined;
   const seen = <T>(verb: Write["verb"], name: string, body: unknown, object: () => T): WriteResult<T> => {
     const text: Record<string, unknown> = JSON.parse(JSON.stringify(body));
     writes.push({ at: clock.mono(), verb, name, body: text });
-    return fate?.() ?? { outcome: "ok", object: object() };
+    return nextResult?.() ?? { outcome: "ok", object: object() };
   };
   const meta = { uid: "u", resourceVersion: "1" };
   const client: EventRecorderOptions["client"] = {
@@ -53,10 +53,10 @@ const world = () => {
     writes,
     lines,
     recorder,
-    meet: (next: typeof fate) => {
-      fate = next;
+    meet: (next: typeof nextResult) => {
+      nextResult = next;
     },
-    say: (reason: Happening["reason"], note: string, more: Partial<Happening> = {}) =>
+    say: (reason: KubeEventInput["reason"], note: string, more: Partial<KubeEventInput> = {}) =>
       recorder.record({ regarding: orders, reason, note, ...more }),
   };
 };
@@ -321,12 +321,12 @@ describe("with random events and write failures", () => {
           const counts = own.map(({ body }) => (body["series"] as { count: number }).count);
           expect(counts.toSorted((a, b) => a - b)).toEqual(counts);
         }
-        const told = new Set(
+        const recorded = new Set(
           writes.map(
             ({ name, body }) => `${name.split(".")[0]} ${String(body["reason"])} ${String(body["note"])}`,
           ),
         );
-        for (const [about, note] of last) expect(told).toContain(`${about} ${note}`);
+        for (const [about, note] of last) expect(recorded).toContain(`${about} ${note}`);
         expect(recorder.dropped()).toBe(0);
         expect(clock.pending()).toBe(0);
       }),

@@ -6,13 +6,13 @@
  * must not include a changing number.
  */
 import { z } from "zod";
-import { codeOfEvent, withCode } from "../api/checks.ts";
+import { findEventCode, withCode } from "../api/checks.ts";
 import { objectMetaSchema } from "../api/k8s.ts";
 import { type EventReason, eventTypes } from "../api/names.ts";
 import { after, elapsed, type MonoTime, type WallTime } from "../core/time.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
-import { kindOf } from "./kinds.ts";
+import { defineKind } from "./kinds.ts";
 import { makeQueue, type QueueOptions } from "./work-queue.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "./types.ts";
 
@@ -25,7 +25,7 @@ export interface Subject {
   uid?: string | undefined;
 }
 
-export interface Happening {
+export interface KubeEventInput {
   regarding: Subject;
   /** A related pod. The event is recorded on both objects, each referring to the other. */
   pod?: Subject | undefined;
@@ -36,7 +36,7 @@ export interface Happening {
 
 export interface EventRecorder {
   /** Queues an event and returns immediately. */
-  record(happening: Happening): void;
+  record(input: KubeEventInput): void;
   /** Writes pending events without rate limiting until `signal` is aborted. Later events are ignored. */
   flush(signal: AbortSignal): Promise<void>;
   /** Number of events dropped because of overflow, rejection or age. */
@@ -58,7 +58,7 @@ interface EventObject extends KubeObject {
 
 const eventSchema = z.object({ metadata: objectMetaSchema });
 
-const eventKind: Kind<EventObject> = kindOf("events.k8s.io/v1", "Event", "events", eventSchema);
+const eventKind: Kind<EventObject> = defineKind("events.k8s.io/v1", "Event", "events", eventSchema);
 
 /** Minimum interval between writes for one object. */
 const objectPauseMs = 1000;
@@ -92,7 +92,7 @@ interface Item {
   staleAt: MonoTime;
 }
 
-interface Untold {
+interface PendingEvents {
   nextAt: MonoTime;
   items: Set<Item>;
 }
@@ -126,21 +126,21 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
   const { client, controller, instance, clock, random, log } = options;
   /** Ordered from least to most recently seen. */
   const known = new Map<string, Item>();
-  const objects = new Map<string, Untold>();
-  let lost = 0;
+  const objects = new Map<string, PendingEvents>();
+  let droppedCount = 0;
   let closed = false;
   let warnAt = clock.mono();
 
-  const lose = (count: number): void => {
-    lost += count;
+  const countDropped = (count: number): void => {
+    droppedCount += count;
     const now = clock.mono();
     if (now < warnAt) return;
     warnAt = after(now, warnPauseMs);
-    log.warn({ total: lost }, "events are dropped");
+    log.warn({ total: droppedCount }, "events are dropped");
   };
 
   const drop = (item: Item, why: string): void => {
-    lose(item.count - item.written);
+    countDropped(item.count - item.written);
     item.written = item.count;
     log.debug(
       { resource: `${item.namespace}/${item.regarding.name}`, reason: item.reason, why },
@@ -170,7 +170,7 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
     const object = objects.get(objectKey) ?? { nextAt: now, items: new Set() };
     if (!item) {
       if (!makeRoom()) {
-        lose(1);
+        countDropped(1);
         return;
       }
       for (const older of object.items)
@@ -312,11 +312,11 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
   return {
     record: ({ regarding, pod, reason, note: text }) => {
       if (closed) return;
-      const note = withCode(codeOfEvent(reason), text);
+      const note = withCode(findEventCode(reason), text);
       add(regarding, pod, reason, note);
       if (pod) add(pod, regarding, reason, note);
     },
     flush,
-    dropped: () => lost,
+    dropped: () => droppedCount,
   };
 };

@@ -14,11 +14,11 @@ const untrusted = [
   "INVALID_CA",
 ];
 
-const codeOf = (error: unknown): string => {
+const findErrorCode = (error: unknown): string => {
   if (!(error instanceof Error)) return "";
   if ("code" in error && typeof error.code === "string") return error.code;
-  if (error instanceof AggregateError) return codeOf(error.errors[0]);
-  return codeOf(error.cause);
+  if (error instanceof AggregateError) return findErrorCode(error.errors[0]);
+  return findErrorCode(error.cause);
 };
 
 /** Error codes for a non-TLS response to a handshake. */
@@ -29,8 +29,8 @@ export const explain = (
   error: unknown,
   { server, names }: Access,
 ): { code: KubeErrorCode; message: string } => {
-  const code = codeOf(error);
-  const said = messageOf(error);
+  const code = findErrorCode(error);
+  const detail = messageOf(error);
   const because = (code: KubeErrorCode, why: string) => ({
     code,
     message: `API server ${server.origin}${why}`,
@@ -38,7 +38,7 @@ export const explain = (
   if (untrusted.includes(code))
     return because(
       "bad_config",
-      ` presented a certificate that is not signed by the trusted CA (${said}): check ${names.ca}`,
+      ` presented a certificate that is not signed by the trusted CA (${detail}): check ${names.ca}`,
     );
   if (noTls.includes(code))
     return because(
@@ -46,23 +46,23 @@ export const explain = (
       ` does not speak TLS, perhaps plain HTTP: check scheme and port in ${names.server}`,
     );
   if (code.startsWith("ERR_SSL_") && code.includes("ALERT"))
-    return because("unauthorized", ` rejected the TLS handshake (${said}): check ${names.certificate}`);
+    return because("unauthorized", ` rejected the TLS handshake (${detail}): check ${names.certificate}`);
   if (error instanceof Error && error.name === "HTTPParserError")
     return because(
       "bad_answer",
-      ` returned an invalid HTTP response (${said}): check the port in ${names.server}`,
+      ` returned an invalid HTTP response (${detail}): check the port in ${names.server}`,
     );
   switch (code) {
     case "CERT_HAS_EXPIRED":
     case "CERT_NOT_YET_VALID":
       return because(
         "bad_config",
-        ` presented a certificate that has expired or is not yet valid (${said}): renew the server's certificate, or set the clock; ${names.server}`,
+        ` presented a certificate that has expired or is not yet valid (${detail}): renew the server's certificate, or set the clock; ${names.server}`,
       );
     case "ERR_TLS_CERT_ALTNAME_INVALID":
       return because(
         "bad_config",
-        ` presented a certificate for another name (${said}): check ${names.server}, or set ${names.serverName}`,
+        ` presented a certificate for another name (${detail}): check ${names.server}, or set ${names.serverName}`,
       );
     case "ECONNREFUSED":
       return because(
@@ -75,6 +75,6 @@ export const explain = (
     case "UND_ERR_CONNECT_TIMEOUT":
       return because("unreachable", `: connection timed out: check the network and ${names.server}`);
     default:
-      return because("unreachable", `: ${said}`);
+      return because("unreachable", `: ${detail}`);
   }
 };

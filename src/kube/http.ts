@@ -7,7 +7,7 @@ import type { HttpRequest, Kind, KubeObject, Transport } from "./types.ts";
 import { messageOf } from "../core/message.ts";
 
 /** Builds the path of a collection, object or subresource. Caller-supplied segments are URL-encoded. */
-export const pathOf = (
+export const buildApiPath = (
   kind: Kind<KubeObject>,
   namespace: string | undefined,
   ...rest: readonly string[]
@@ -18,7 +18,7 @@ export const pathOf = (
 };
 
 /** Builds a query string, omitting undefined values. */
-export const queryOf = (options: Record<string, string | number | boolean | undefined>): string => {
+export const buildQuery = (options: Record<string, string | number | boolean | undefined>): string => {
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(options))
     if (value !== undefined) query.set(name, String(value));
@@ -26,7 +26,7 @@ export const queryOf = (options: Record<string, string | number | boolean | unde
   return text === "" ? "" : `?${text}`;
 };
 
-export const statusOf = (body: string): StatusObject | undefined => {
+export const parseStatus = (body: string): StatusObject | undefined => {
   try {
     return statusSchema.parse(parseJson(body));
   } catch {
@@ -34,22 +34,22 @@ export const statusOf = (body: string): StatusObject | undefined => {
   }
 };
 
-const codeOf = (status: number): KubeErrorCode => {
+const classifyStatus = (status: number): KubeErrorCode => {
   if (status === 401) return "unauthorized";
   if (status === 403) return "forbidden";
   return status === 429 || status >= 500 ? "unreachable" : "bad_answer";
 };
 
 /** Cap on the retry delay from a header or Status. Longer values are implausible. */
-const retryAfterMaxSeconds = 60;
+const maxRetryAfterSeconds = 60;
 
 /** Returns milliseconds. Ignores the date form, which RFC 9110 allows but the API server never sends. */
 const retryAfter = (
-  answer: { headers: Record<string, string> },
+  response: { headers: Record<string, string> },
   status?: StatusObject,
 ): number | undefined => {
-  const seconds = Number(answer.headers["retry-after"] ?? status?.details?.retryAfterSeconds ?? Number.NaN);
-  return seconds >= 0 ? Math.min(seconds, retryAfterMaxSeconds) * 1000 : undefined;
+  const seconds = Number(response.headers["retry-after"] ?? status?.details?.retryAfterSeconds ?? Number.NaN);
+  return seconds >= 0 ? Math.min(seconds, maxRetryAfterSeconds) * 1000 : undefined;
 };
 
 const excerpt = (body: string): string =>
@@ -57,43 +57,43 @@ const excerpt = (body: string): string =>
 
 const describeFailure = (
   path: string,
-  answer: { status: number; body: string },
+  response: { status: number; body: string },
   status?: StatusObject,
 ): string => {
   // API Priority and Fairness rejects in plain text, without a Status.
-  if (answer.status === 429) return `throttled by the API server: ${status?.message ?? "retry later"}`;
+  if (response.status === 429) return `throttled by the API server: ${status?.message ?? "retry later"}`;
   if (status?.message !== undefined) return status.message;
-  return answer.status === 404 && path.startsWith(`/apis/${group}/`)
+  return response.status === 404 && path.startsWith(`/apis/${group}/`)
     ? "Fenceline CRDs are not installed: install the chart, or select another cluster"
-    : `${excerpt(answer.body)}; is it a Kubernetes API server?`;
+    : `${excerpt(response.body)}; is it a Kubernetes API server?`;
 };
 
 /** Converts an error response to a KubeError. */
-export const answerError = (
+export const responseError = (
   request: Pick<HttpRequest, "method" | "path">,
-  answer: { status: number; headers: Record<string, string>; body: string },
+  response: { status: number; headers: Record<string, string>; body: string },
   transport: Pick<Transport, "source">,
 ): KubeError => {
-  const status = statusOf(answer.body);
+  const status = parseStatus(response.body);
   const what = `${request.method} ${request.path.split("?")[0]}`;
-  const said = describeFailure(request.path, answer, status);
+  const detail = describeFailure(request.path, response, status);
   const message =
-    answer.status === 401
+    response.status === 401
       ? `${what}: the API server does not accept the credentials (401): ${transport.source ?? "check them"}`
-      : `${what}: ${answer.status}: ${said}`;
+      : `${what}: ${response.status}: ${detail}`;
   const causes = status?.details?.causes ?? [];
-  return new KubeError(codeOf(answer.status), message, {
-    status: answer.status,
+  return new KubeError(classifyStatus(response.status), message, {
+    status: response.status,
     reason: causes.find((cause) => cause.reason === "ResourceVersionTooLarge")?.reason ?? status?.reason,
-    retryAfterMs: retryAfter(answer, status),
+    retryAfterMs: retryAfter(response, status),
   });
 };
 
-export const badAnswer = (request: HttpRequest, error: unknown): KubeError => {
-  const said = messageOf(error);
+export const invalidResponseError = (request: HttpRequest, error: unknown): KubeError => {
+  const detail = messageOf(error);
   return new KubeError(
     "bad_answer",
-    `${request.method} ${request.path.split("?")[0]}: cannot parse the response: ${said}`,
+    `${request.method} ${request.path.split("?")[0]}: cannot parse the response: ${detail}`,
     { cause: error },
   );
 };

@@ -28,7 +28,7 @@ import { subsetOf } from "./model.ts";
 import type { Kind, KubeObject } from "./types.ts";
 
 /** Defines a kind whose objects are parsed with `schema`. */
-export const kindOf = <T extends KubeObject>(
+export const defineKind = <T extends KubeObject>(
   apiVersion: string,
   kind: string,
   plural: string,
@@ -39,41 +39,41 @@ export const kindOf = <T extends KubeObject>(
   return { group, version, kind, plural, namespaced, parse: (value) => schema.parse(value) };
 };
 
-export const leaseKind = kindOf(
+export const leaseKind = defineKind(
   "coordination.k8s.io/v1",
   "Lease",
   "leases",
   subsetOf<V1Lease>()(leaseSchema),
 );
 /** Read-only: the schema drops most pod fields. */
-export const podKind = kindOf("v1", "Pod", "pods", subsetOf<V1Pod>()(podSchema));
+export const podKind = defineKind("v1", "Pod", "pods", subsetOf<V1Pod>()(podSchema));
 /** Pods with the additional status fields that task attempts need. */
-export const attemptPodKind = kindOf("v1", "Pod", "pods", subsetOf<V1Pod>()(attemptPodSchema));
-export const jobKind = kindOf("batch/v1", "Job", "jobs", subsetOf<V1Job>()(jobSchema));
+export const attemptPodKind = defineKind("v1", "Pod", "pods", subsetOf<V1Pod>()(attemptPodSchema));
+export const jobKind = defineKind("batch/v1", "Job", "jobs", subsetOf<V1Job>()(jobSchema));
 /** Read only. */
-export const namespaceKind = kindOf(
+export const namespaceKind = defineKind(
   "v1",
   "Namespace",
   "namespaces",
   subsetOf<V1Namespace>()(namespaceSchema),
   false,
 );
-export const secretKind = kindOf("v1", "Secret", "secrets", subsetOf<V1Secret>()(secretSchema));
+export const secretKind = defineKind("v1", "Secret", "secrets", subsetOf<V1Secret>()(secretSchema));
 /** Change only by patch: the schema drops some fields. */
-export const configMapKind = kindOf(
+export const configMapKind = defineKind(
   "v1",
   "ConfigMap",
   "configmaps",
   subsetOf<V1ConfigMap>()(configMapSchema),
 );
-export const webhookConfigurationKind = kindOf(
+export const webhookConfigurationKind = defineKind(
   "admissionregistration.k8s.io/v1",
   "MutatingWebhookConfiguration",
   "mutatingwebhookconfigurations",
   subsetOf<V1MutatingWebhookConfiguration>()(webhookConfigurationSchema),
   false,
 );
-export const signingRequestKind = kindOf(
+export const signingRequestKind = defineKind(
   "certificates.k8s.io/v1",
   "CertificateSigningRequest",
   "certificatesigningrequests",
@@ -83,7 +83,7 @@ export const signingRequestKind = kindOf(
 
 /** Defines a Fenceline kind from its CRD. */
 const ownKind = <T extends KubeObject>({ kind, plural, scope }: Definition, parse: (value: unknown) => T) =>
-  kindOf(apiVersion, kind, plural, { parse }, scope === "Namespaced");
+  defineKind(apiVersion, kind, plural, { parse }, scope === "Namespaced");
 
 export const fencedResourceKind = ownKind(fencedResourceDefinition, parseFencedResource);
 export const fencedSequenceKind = ownKind(fencedSequenceDefinition, parseFencedSequence);

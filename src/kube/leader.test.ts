@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { makeFakeClock, makeFakeRandom } from "../../test/support/clock.ts";
-import { type Fate, makeLeaseServer } from "../../test/support/lease-server.ts";
+import { type RequestFault, makeLeaseServer } from "../../test/support/lease-server.ts";
 import { makeLogger } from "../runtime/logger.ts";
 import { makeElection } from "./leader.ts";
 
@@ -15,7 +15,10 @@ const world = (durationSeconds = 15) => {
   let seed = 0;
 
   /** A candidate whose leader callback returns `lingerMs` after it is aborted. */
-  const candidate = (identity: string, more: { fate?: (verb: string) => Fate; lingerMs?: number } = {}) => {
+  const candidate = (
+    identity: string,
+    more: { fate?: (verb: string) => RequestFault; lingerMs?: number } = {},
+  ) => {
     const stop = new AbortController();
     const state = { leading: false, terms: 0, over: false };
     const election = makeElection({
@@ -100,7 +103,7 @@ describe("a leader", () => {
 
   it("stops at its deadline while a renewal hangs", async () => {
     const { clock, candidate } = world();
-    let fate: Fate = "fine";
+    let fate: RequestFault = "fine";
     const first = candidate("a", { fate: () => fate });
     await clock.advance(1000);
     fate = "hangs";
@@ -111,7 +114,7 @@ describe("a leader", () => {
 
   it("measures its deadline from when the request was sent, even if the response is late", async () => {
     const { clock, candidate } = world();
-    let fate: Fate = "fine";
+    let fate: RequestFault = "fine";
     const first = candidate("a", { fate: () => fate });
     await clock.advance(4900);
     // Sent at 5 s, with the response at 9 s: valid until 18.5 s.
@@ -126,7 +129,7 @@ describe("a leader", () => {
 
   it("does not regain leadership from a late response before its previous work ends", async () => {
     const { clock, candidate } = world();
-    let fate: Fate = "fine";
+    let fate: RequestFault = "fine";
     const first = candidate("a", { fate: () => fate, lingerMs: 20_000 });
     await clock.advance(1000);
     fate = "down";
@@ -185,12 +188,12 @@ describe("a leader", () => {
         server.edit((lease) => ({ ...lease, spec: { ...lease.spec, holderIdentity: "" } })),
     ],
     ["the Lease is deleted", (server: ReturnType<typeof makeLeaseServer>) => server.remove()],
-  ])("stops when %s", async (_name, meddle) => {
+  ])("stops when %s", async (_name, interfere) => {
     const { clock, server, candidate } = world();
     const first = candidate("a");
     await clock.advance(1000);
     let lost = false;
-    meddle(server);
+    interfere(server);
     for (let ms = 0; ms < 6000 && !lost; ms += 100) {
       await clock.advance(100);
       lost = !first.state.leading;
@@ -213,7 +216,7 @@ describe("a leader", () => {
 
   it("keeps leading when the response to an applied renewal is lost", async () => {
     const { clock, candidate } = world();
-    let once: Fate = "fine";
+    let once: RequestFault = "fine";
     const first = candidate("a", {
       fate: (verb) => {
         const met = verb === "update" ? once : "fine";
@@ -322,8 +325,8 @@ describe("a standby", () => {
 
 describe("with random request failures and delays", () => {
   const fate = fc.oneof(
-    { weight: 6, arbitrary: fc.constant<Fate>("fine") },
-    { weight: 1, arbitrary: fc.constantFrom<Fate>("lost", "refused", "down", "hangs") },
+    { weight: 6, arbitrary: fc.constant<RequestFault>("fine") },
+    { weight: 1, arbitrary: fc.constantFrom<RequestFault>("lost", "refused", "down", "hangs") },
     {
       weight: 2,
       arbitrary: fc.record({
@@ -344,8 +347,8 @@ describe("with random request failures and delays", () => {
         fc.infiniteStream(fate),
         async (steps, fates) => {
           const { clock, server, candidate } = world(6);
-          let calm = false;
-          const deal = (): Fate => (calm ? "fine" : (fates.next().value ?? "fine"));
+          let recovered = false;
+          const deal = (): RequestFault => (recovered ? "fine" : (fates.next().value ?? "fine"));
           const all = ["a", "b", "c"].map((name) => candidate(name, { fate: deal }));
           for (const { ms, stop } of steps) {
             for (let passed = 0; passed < ms; passed += 100) {
@@ -355,7 +358,7 @@ describe("with random request failures and delays", () => {
             }
             if (stop !== undefined) all[stop]?.stop();
           }
-          calm = true;
+          recovered = true;
           const last = candidate("last", { fate: deal });
           for (const { stop } of all) stop();
           await clock.advance(30_000);

@@ -13,7 +13,7 @@
  * another candidate can take the Lease. The decision logic is in src/core/election.ts.
  */
 import type { LeaseObject } from "../api/lease.ts";
-import { type Ballot, nextStep, type Sighting, sight } from "../core/election.ts";
+import { type ElectionRecord, nextStep, type LeaderObservation, observeLeader } from "../core/election.ts";
 import { safeUntil } from "../core/hold.ts";
 import { nextRenewTime } from "../core/lease.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
@@ -42,11 +42,11 @@ export interface ElectionOptions extends RuntimeDeps {
 }
 
 /** Timeout of the release request, which delays shutdown. */
-const releaseMs = 2000;
+const releaseTimeoutMs = 2000;
 /** Interval between deadline checks. One timer would not suffice: timers stop while a machine is suspended. */
-const glanceMs = 1000;
+const deadlineCheckMs = 1000;
 
-const ballotOf = ({ metadata, spec }: LeaseObject): Ballot => ({
+const toElectionRecord = ({ metadata, spec }: LeaseObject): ElectionRecord => ({
   uid: metadata.uid,
   terminating: metadata.deletionTimestamp !== undefined,
   holder: spec.holderIdentity,
@@ -61,51 +61,51 @@ export const makeElection = (options: ElectionOptions): Election => {
   const pollMs = retryMs * 2;
   const fields = { lease: `${ref.namespace}/${ref.name}`, holder: identity };
 
-  let sighting: Sighting | undefined;
+  let sighting: LeaderObservation | undefined;
   /** The leadership deadline; undefined while not leading. */
   let until: MonoTime | undefined;
   /** Our Lease as last written or read. */
   let ours: LeaseObject | undefined;
   /** The Lease may name this candidate even though it is not leading, after a lost response or a missed deadline. */
   let claimed = false;
-  let complaint: string | undefined;
+  let lastError: string | undefined;
 
-  const certain = (): boolean => until !== undefined && clock.mono() < until;
+  const isLeading = (): boolean => until !== undefined && clock.mono() < until;
   const jittered = (ms: number): number => ms * (0.5 + random.float() / 2);
   const pause = (ms: number, signal: AbortSignal): Promise<void> => clock.sleep(ms, signal).catch(() => {});
 
   /** Suppresses repeats of the same error, so an outage logs one line. */
-  const complain = (text: string | undefined): void => {
-    if (text !== undefined && text !== complaint)
+  const logErrorOnce = (text: string | undefined): void => {
+    if (text !== undefined && text !== lastError)
       log.warn({ ...fields, error: text }, "leader election request failed");
-    complaint = text;
+    lastError = text;
   };
 
-  const attempt = async <T>(act: () => Promise<T>): Promise<T | undefined> => {
+  const attempt = async <T>(operation: () => Promise<T>): Promise<T | undefined> => {
     try {
-      return await act();
+      return await operation();
     } catch (error) {
-      complain(errorOf(error).message);
+      logErrorOnce(errorOf(error).message);
       return undefined;
     }
   };
 
   /** Runs a request with a timeout. It ignores the shutdown signal, because the response is still needed then. */
-  const bounded = async <T>(ms: number, ask: (signal: AbortSignal) => Promise<T>): Promise<T> => {
+  const withTimeout = async <T>(ms: number, send: (signal: AbortSignal) => Promise<T>): Promise<T> => {
     const bound = new AbortController();
     const cancel = clock.timer(ms, () => bound.abort(new Error(`no response within ${ms} ms`)));
     try {
-      return await ask(bound.signal);
+      return await send(bound.signal);
     } finally {
       cancel();
     }
   };
 
   const read = async (): Promise<LeaseObject | undefined> => {
-    const found = await bounded(renewMs, (signal) => client.get(leaseKind, ref, signal));
+    const found = await withTimeout(renewMs, (signal) => client.get(leaseKind, ref, signal));
     const lease = found.outcome === "found" ? found.object : undefined;
-    sighting = sight(sighting, lease && ballotOf(lease), durationSeconds, clock.mono());
-    complain(undefined);
+    sighting = observeLeader(sighting, lease && toElectionRecord(lease), durationSeconds, clock.mono());
+    logErrorOnce(undefined);
     return lease;
   };
 
@@ -126,7 +126,7 @@ export const makeElection = (options: ElectionOptions): Election => {
     const spec = specAfter(old, identity);
     const sentAt = clock.mono();
     claimed = true;
-    const result = await bounded(
+    const result = await withTimeout(
       renewMs,
       (signal): Promise<WriteResult<LeaseObject>> =>
         old
@@ -134,7 +134,7 @@ export const makeElection = (options: ElectionOptions): Election => {
           : client.create(leaseKind, { metadata: ref, spec }, signal),
     );
     if (result.outcome === "unknown" || result.outcome === "unavailable" || result.outcome === "refused")
-      complain(result.message);
+      logErrorOnce(result.message);
     if (result.outcome !== "ok") return undefined;
     ours = result.object;
     return safeUntil(sentAt, durationSeconds * 1000);
@@ -144,7 +144,7 @@ export const makeElection = (options: ElectionOptions): Election => {
   const compete = async (signal: AbortSignal): Promise<MonoTime | undefined> => {
     const lease = await read();
     if (signal.aborted) return undefined;
-    const move = nextStep(lease && ballotOf(lease), identity, sighting, clock.mono());
+    const move = nextStep(lease && toElectionRecord(lease), identity, sighting, clock.mono());
     return move === "wait" ? undefined : claim(lease);
   };
 
@@ -153,7 +153,8 @@ export const makeElection = (options: ElectionOptions): Election => {
     const deadline = await claim(ours);
     if (deadline !== undefined) return deadline;
     const lease = await read();
-    if (!lease || lease.spec.holderIdentity !== identity || ballotOf(lease).terminating) return "lost";
+    if (!lease || lease.spec.holderIdentity !== identity || toElectionRecord(lease).terminating)
+      return "lost";
     ours = lease;
     return undefined;
   };
@@ -188,7 +189,7 @@ export const makeElection = (options: ElectionOptions): Election => {
       const renewed = await attempt(renew);
       renewing = undefined;
       // A late response must not restore lost leadership.
-      if (!certain()) return;
+      if (!isLeading()) return;
       if (renewed === "lost") return lose();
       if (renewed !== undefined) until = renewed;
       next = clock.mono() + (renewed === undefined ? jittered(retryMs) : renewMs);
@@ -200,8 +201,8 @@ export const makeElection = (options: ElectionOptions): Election => {
       if (until !== undefined && now >= until) lose();
       if (until === undefined) break;
       if (now >= next) renewing ??= renewOnce();
-      const nextMs = renewing ? glanceMs : next - now;
-      await pause(Math.min(glanceMs, nextMs, elapsed(now, until)), ended.signal);
+      const nextMs = renewing ? deadlineCheckMs : next - now;
+      await pause(Math.min(deadlineCheckMs, nextMs, elapsed(now, until)), ended.signal);
     }
     await working;
     await renewing;
@@ -210,7 +211,7 @@ export const makeElection = (options: ElectionOptions): Election => {
 
   /** Clears the holder if it is this candidate, so the next leader need not wait for expiry. */
   const release = async (): Promise<void> => {
-    if (!certain()) {
+    if (!isLeading()) {
       if (!claimed) return;
       const lease = await read();
       ours = lease?.spec.holderIdentity === identity ? lease : undefined;
@@ -221,20 +222,20 @@ export const makeElection = (options: ElectionOptions): Election => {
     claimed = false;
     if (!lease) return;
     const draft = { ...lease, spec: specAfter(lease, "") };
-    const result = await bounded(releaseMs, (signal) => client.update(leaseKind, draft, signal));
+    const result = await withTimeout(releaseTimeoutMs, (signal) => client.update(leaseKind, draft, signal));
     if (result.outcome === "ok") log.info(fields, "leadership released");
-    else complain(result.message);
+    else logErrorOnce(result.message);
   };
 
   const run = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted) {
       const won = await attempt(() => compete(signal));
       if (won !== undefined && clock.mono() < won) await lead(won, signal);
-      if (certain()) await attempt(release);
+      if (isLeading()) await attempt(release);
       await pause(jittered(pollMs), signal);
     }
     await attempt(release);
   };
 
-  return { run, isLeader: certain };
+  return { run, isLeader: isLeading };
 };

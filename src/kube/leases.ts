@@ -53,13 +53,13 @@ const formatEnded = (ended: readonly EndedAttempt[]): string =>
 /** Parses a Lease. A holder identity in another format is foreign: the Lease is held, but matches no attempt. */
 export const readLease = (object: LeaseObject, resource: ResourceName): FencedLease => {
   const { metadata, spec } = object;
-  const notes = metadata.annotations ?? {};
-  const token = parseToken(notes[leaseAnnotations.token] ?? "");
-  const ceiling = parseToken(notes[leaseAnnotations.ceiling] ?? "");
-  const uid = notes[leaseAnnotations.creditUid];
+  const annotationValues = metadata.annotations ?? {};
+  const token = parseToken(annotationValues[leaseAnnotations.token] ?? "");
+  const ceiling = parseToken(annotationValues[leaseAnnotations.ceiling] ?? "");
+  const uid = annotationValues[leaseAnnotations.creditUid];
   const holder = spec.holderIdentity;
-  const pod = notes[leaseAnnotations.holderPod];
-  const label = notes[leaseAnnotations.holderLabel];
+  const pod = annotationValues[leaseAnnotations.holderPod];
+  const label = annotationValues[leaseAnnotations.holderLabel];
   return {
     object,
     view: {
@@ -67,7 +67,7 @@ export const readLease = (object: LeaseObject, resource: ResourceName): FencedLe
       resourceVersion: metadata.resourceVersion,
       ours: metadata.labels?.[resourceLabel] === resourceLabelValue(resource.name),
       terminating: metadata.deletionTimestamp !== undefined,
-      format: Number(notes[leaseAnnotations.format] ?? leaseFormat),
+      format: Number(annotationValues[leaseAnnotations.format] ?? leaseFormat),
       holder:
         holder === undefined || holder === "" ? undefined : isHolder(holder) ? holder : `foreign:${holder}/`,
       durationSeconds: spec.leaseDurationSeconds,
@@ -77,11 +77,11 @@ export const readLease = (object: LeaseObject, resource: ResourceName): FencedLe
         token === undefined || ceiling === undefined || uid === undefined
           ? undefined
           : { uid, token, ceiling },
-      ended: parseEnded(notes[leaseAnnotations.ended]),
-      unclean: notes[leaseAnnotations.loss] === "unclean",
-      boundary: notes[leaseAnnotations.boundary],
+      ended: parseEnded(annotationValues[leaseAnnotations.ended]),
+      unclean: annotationValues[leaseAnnotations.loss] === "unclean",
+      boundary: annotationValues[leaseAnnotations.boundary],
       note: pod === undefined && label === undefined ? undefined : { pod, label },
-      forced: notes[leaseAnnotations.forced],
+      forced: annotationValues[leaseAnnotations.forced],
     },
   };
 };
@@ -90,42 +90,42 @@ export const readLease = (object: LeaseObject, resource: ResourceName): FencedLe
 export const heldSeconds = ({ view, object }: FencedLease, end: WallTime): number => {
   const begun = parseMicroTime(object.spec.acquireTime ?? "");
   if (begun === undefined || view.renewTime === undefined) return 0;
-  const term = BigInt(view.durationSeconds ?? 0) * 1_000_000n;
-  const over = view.renewTime + term < end ? view.renewTime + term : end;
+  const durationMicros = BigInt(view.durationSeconds ?? 0) * 1_000_000n;
+  const over = view.renewTime + durationMicros < end ? view.renewTime + durationMicros : end;
   return Math.max(0, Number(over - begun) / 1e6);
 };
 
-const set = (notes: Record<string, string>, name: string, value: string | undefined) => {
-  if (value === undefined || value === "") delete notes[name];
-  else notes[name] = value;
+const set = (annotationValues: Record<string, string>, name: string, value: string | undefined) => {
+  if (value === undefined || value === "") delete annotationValues[name];
+  else annotationValues[name] = value;
 };
 
 /** leaseTransitions is an informational int32, so it saturates instead of failing a write. */
-const transitionsMax = 2_147_483_647;
+const maxTransitions = 2_147_483_647;
 
 /** Builds a PUT body by applying `change` to the object that was read, conditional on its uid and resourceVersion. [R] */
 const leaseDraft = ({ object }: FencedLease, change: LeaseChange): Draft<LeaseObject> => {
-  const notes = { ...object.metadata.annotations };
-  set(notes, leaseAnnotations.format, String(leaseFormat));
-  set(notes, leaseAnnotations.token, change.credit?.token.toString());
-  set(notes, leaseAnnotations.ceiling, change.credit?.ceiling.toString());
-  set(notes, leaseAnnotations.creditUid, change.credit?.uid);
-  set(notes, leaseAnnotations.ended, formatEnded(change.ended));
-  set(notes, leaseAnnotations.loss, change.unclean ? "unclean" : undefined);
-  set(notes, leaseAnnotations.boundary, change.boundary);
-  set(notes, leaseAnnotations.holderPod, change.note?.pod);
-  set(notes, leaseAnnotations.holderLabel, change.note?.label);
-  set(notes, leaseAnnotations.forced, change.forced);
+  const annotationValues = { ...object.metadata.annotations };
+  set(annotationValues, leaseAnnotations.format, String(leaseFormat));
+  set(annotationValues, leaseAnnotations.token, change.credit?.token.toString());
+  set(annotationValues, leaseAnnotations.ceiling, change.credit?.ceiling.toString());
+  set(annotationValues, leaseAnnotations.creditUid, change.credit?.uid);
+  set(annotationValues, leaseAnnotations.ended, formatEnded(change.ended));
+  set(annotationValues, leaseAnnotations.loss, change.unclean ? "unclean" : undefined);
+  set(annotationValues, leaseAnnotations.boundary, change.boundary);
+  set(annotationValues, leaseAnnotations.holderPod, change.note?.pod);
+  set(annotationValues, leaseAnnotations.holderLabel, change.note?.label);
+  set(annotationValues, leaseAnnotations.forced, change.forced);
   return {
     ...object,
-    metadata: { ...object.metadata, annotations: notes },
+    metadata: { ...object.metadata, annotations: annotationValues },
     spec: {
       ...object.spec,
       holderIdentity: change.holder ?? "",
       leaseDurationSeconds: change.durationSeconds,
       ...(change.acquireTime === undefined ? {} : { acquireTime: formatMicroTime(change.acquireTime) }),
       renewTime: formatMicroTime(change.renewTime),
-      leaseTransitions: Math.min(change.transitions, transitionsMax),
+      leaseTransitions: Math.min(change.transitions, maxTransitions),
     },
   };
 };

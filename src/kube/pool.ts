@@ -5,7 +5,7 @@ import type { Credential } from "./auth/credentials.ts";
 /** Below the API server's idle timeout of at least 90 s, so no request races with a server-side close. */
 const idleMs = 60_000;
 
-const dispatcherOf = ({ server, proxy }: Access, { tls }: Credential, timeoutMs: number): Dispatcher => {
+const createDispatcher = ({ server, proxy }: Access, { tls }: Credential, timeoutMs: number): Dispatcher => {
   // The transport enforces timeouts. HTTP/2 would put watches and requests on one connection.
   const keep = { keepAliveTimeout: idleMs, headersTimeout: 0, bodyTimeout: 0, pipelining: 1, allowH2: false };
   const connect = {
@@ -39,7 +39,7 @@ export const makePool = (access: Access, timeoutMs: number): ConnectionPool => {
     for(credential) {
       if (current?.tlsKey === credential.tlsKey) return current.dispatcher;
       retire();
-      const dispatcher = dispatcherOf(access, credential, timeoutMs);
+      const dispatcher = createDispatcher(access, credential, timeoutMs);
       current = { tlsKey: credential.tlsKey, dispatcher };
       return dispatcher;
     },

@@ -3,7 +3,7 @@ import { type Duplex, duplexPair } from "node:stream";
 // The library's PortForward class is a thin wrapper of this handler that adds 5 MB of generated APIs to the bundle.
 import { WebSocketHandler } from "@kubernetes/client-node/dist/web-socket-handler.js";
 import type { Access } from "./config.ts";
-import { answerError, pathOf } from "./http.ts";
+import { responseError, buildApiPath } from "./http.ts";
 import { podKind } from "./kinds.ts";
 import type { HttpRequest, Transport } from "./types.ts";
 
@@ -17,7 +17,7 @@ const dataChannel = 0;
 /** The library drops the body of a rejected upgrade. The same request without the upgrade returns the reason. */
 const explainRejection = async (transport: Transport, path: string): Promise<Error> => {
   const request: HttpRequest = { method: "GET", path, verb: "get", resource: "pods/portforward" };
-  return answerError(request, await transport.request(request), transport);
+  return responseError(request, await transport.request(request), transport);
 };
 
 /**
@@ -29,7 +29,7 @@ export const forwardPort = async (
   transport: Transport,
   { pod, port }: PodPort,
 ): Promise<Duplex> => {
-  const path = `${pathOf(podKind, pod.namespace, pod.name, "portforward")}?ports=${port}`;
+  const path = `${buildApiPath(podKind, pod.namespace, pod.name, "portforward")}?ports=${port}`;
   const [stream, podSide] = duplexPair();
   const openChannels = new Set<number>();
   const onMessage = (channel: number, data: Buffer): boolean => {

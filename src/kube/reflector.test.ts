@@ -45,18 +45,18 @@ const setup = async (
   const done = reflector.start(stop.signal);
   await settle();
   /** Asserts that the cache matches a fresh list. */
-  const level = () => {
+  const expectSynced = () => {
     const cached = reflector.list().map((object) => [object.metadata.name, object.metadata]);
     expect(new Map(cached as [string, unknown][])).toEqual(
       new Map([...server.objects()].map(([name, object]) => [name, object.metadata])),
     );
   };
-  return { clock, server, reflector, changes, states, logged, stop, done, level };
+  return { clock, server, reflector, changes, states, logged, stop, done, level: expectSynced };
 };
 
 describe("normal operation", () => {
   it("lists, then applies watch events", async () => {
-    const { server, reflector, changes, level } = await setup({ objects: ["a", "b"] });
+    const { server, reflector, changes, level: expectSynced } = await setup({ objects: ["a", "b"] });
     await reflector.synced();
     server.put("c", lease("x"));
     server.put("a", lease("y"));
@@ -65,15 +65,15 @@ describe("normal operation", () => {
     expect(changes).toEqual(["added a", "added b", "added c", "modified a", "deleted b"]);
     expect(reflector.get({ namespace: "shop", name: "a" })?.spec.holderIdentity).toBe("y");
     expect(reflector.get({ namespace: "shop", name: "b" })).toBeUndefined();
-    level();
+    expectSynced();
   });
 
   it("reads all pages of a long list before watching", async () => {
     const names = Array.from({ length: 1201 }, (_, index) => `lease-${index}`);
-    const { server, reflector, level } = await setup({ objects: names });
+    const { server, reflector, level: expectSynced } = await setup({ objects: names });
     expect(server.verbs()).toEqual(["list", "list", "list", "watch"]);
     expect(reflector.stats()).toMatchObject({ objects: 1201, lists: 1, watches: 1 });
-    level();
+    expectSynced();
   });
 
   it("reopens the watch repeatedly without a relist or an interruption", async () => {
@@ -110,7 +110,7 @@ describe("normal operation", () => {
 
 describe("faults", () => {
   it("resumes a broken watch without relisting or missing changes", async () => {
-    const { server, reflector, states, clock, changes, level } = await setup();
+    const { server, reflector, states, clock, changes, level: expectSynced } = await setup();
     const before = reflector.epoch();
     server.cut();
     server.put("b", lease("x"));
@@ -126,20 +126,20 @@ describe("faults", () => {
     expect(reflector.healthy()).toBe(true);
     expect(changes).toEqual(["added a", "added b", "deleted a"]);
     expect(reflector.stats()).toMatchObject({ lists: 1, interruptions: 1 });
-    level();
+    expectSynced();
   });
 
   it("detects a half-open watch within 35 s", async () => {
-    const { server, states, clock, level } = await setup();
+    const { server, states, clock, level: expectSynced } = await setup();
     server.silence();
     server.put("b", lease("x"));
     await clock.advance(36_000);
     expect(states).toEqual(["interrupted", "resumed"]);
-    level();
+    expectSynced();
   });
 
   it("recovers after a hanging request is aborted", async () => {
-    const { server, reflector, clock, level } = await setup();
+    const { server, reflector, clock, level: expectSynced } = await setup();
     server.cut();
     const limit = new AbortController();
     server.intercept(() => hang(limit.signal));
@@ -149,11 +149,11 @@ describe("faults", () => {
     server.put("b", lease("x"));
     await clock.advance(1_000);
     expect(reflector.healthy()).toBe(true);
-    level();
+    expectSynced();
   });
 
   it.each(["status", "event"] as const)("relists after a 410 %s", async (form) => {
-    const { server, reflector, states, clock, level } = await setup();
+    const { server, reflector, states, clock, level: expectSynced } = await setup();
     if (form === "event") server.say(gone);
     else server.cut();
     server.put("b", lease("x"));
@@ -162,7 +162,7 @@ describe("faults", () => {
     expect(states[0]).toBe("interrupted");
     expect(states.at(-1)).toBe("resumed");
     expect(reflector.stats().lists).toBe(2);
-    level();
+    expectSynced();
   });
 
   it("restarts a list when a later page returns 410", async () => {
@@ -190,7 +190,7 @@ describe("faults", () => {
   });
 
   it("survives 500s on the list that follows a 410", async () => {
-    const { server, reflector, clock, level, states } = await setup();
+    const { server, reflector, clock, level: expectSynced, states } = await setup();
     server.put("b", lease("x"));
     server.cut();
     server.compact();
@@ -204,7 +204,7 @@ describe("faults", () => {
     });
     await clock.advance(30_000);
     expect(states).toEqual(["interrupted", "resumed"]);
-    level();
+    expectSynced();
   });
 
   it("reports an object recreated during a gap as deleted and added", async () => {
@@ -218,14 +218,14 @@ describe("faults", () => {
   });
 
   it("treats a truncated line as a broken connection and resumes before it", async () => {
-    const { server, reflector, clock, level, states } = await setup();
+    const { server, reflector, clock, level: expectSynced, states } = await setup();
     server.say('{"type":"MODIFIED","object":{"metadata":{"na');
     await clock.advance(1_000);
     expect(states).toEqual(["interrupted", "resumed"]);
     server.put("b", lease("x"));
     await settle();
     expect(reflector.stats().lists).toBe(1);
-    level();
+    expectSynced();
   });
 
   it("honors Retry-After", async () => {
@@ -248,7 +248,7 @@ describe("faults", () => {
     ["returns 410", () => failure(410, "Expired")],
     ["returns an invalid list", () => ({ status: 200, headers: {}, body: "<html>" })],
   ])("sends at most 30 requests a minute to a server that %s", async (_name, fault) => {
-    const { server, clock, reflector, level } = await setup();
+    const { server, clock, reflector, level: expectSynced } = await setup();
     server.cut();
     server.intercept(fault);
     for (let minute = 0; minute < 5; minute++) {
@@ -259,7 +259,7 @@ describe("faults", () => {
     server.intercept(() => undefined);
     await clock.advance(11_000);
     expect(reflector.healthy()).toBe(true);
-    level();
+    expectSynced();
   });
 
   it("sends at most 30 requests a minute when each watch is cut or ended as soon as it is open", async () => {
@@ -282,7 +282,7 @@ describe("faults", () => {
 
 describe("a server that was restored from a backup", () => {
   it("is detected after a broken connection and triggers a relist", async () => {
-    const { server, reflector, clock, level, changes } = await setup();
+    const { server, reflector, clock, level: expectSynced, changes } = await setup();
     const restore = server.snapshot();
     server.put("b", lease("x"));
     server.put("a", lease("y"));
@@ -292,11 +292,11 @@ describe("a server that was restored from a backup", () => {
     await clock.advance(2_000);
     expect(reflector.stats().lists).toBe(2);
     expect(changes.slice(-3)).toEqual(["regressed", "deleted b", "modified a"]);
-    level();
+    expectSynced();
   });
 
   it("is detected by a missing bookmark while the connection stays up", async () => {
-    const { server, clock, level, reflector } = await setup();
+    const { server, clock, level: expectSynced, reflector } = await setup();
     const restore = server.snapshot();
     for (const name of ["b", "c", "d", "e"]) server.put(name, lease("x"));
     await clock.advance(31_000);
@@ -304,11 +304,11 @@ describe("a server that was restored from a backup", () => {
     server.put("f", lease("x"));
     await clock.advance(62_000);
     expect(reflector.epoch()).toBeGreaterThan(0);
-    level();
+    expectSynced();
   });
 
   it("is detected after an outage even if its resourceVersion has caught up", async () => {
-    const { server, reflector, clock, level, changes } = await setup();
+    const { server, reflector, clock, level: expectSynced, changes } = await setup();
     const restore = server.snapshot();
     server.put("a", lease("y"));
     await settle();
@@ -321,17 +321,17 @@ describe("a server that was restored from a backup", () => {
     await clock.advance(11_000);
     expect(reflector.healthy()).toBe(true);
     expect(changes).toContain("regressed");
-    level();
+    expectSynced();
   });
 
   it("is detected by a bookmark with a lower resourceVersion", async () => {
-    const { server, clock, level, reflector } = await setup();
+    const { server, clock, level: expectSynced, reflector } = await setup();
     server.put("b", lease("x"));
     await settle();
     server.say(JSON.stringify({ type: "BOOKMARK", object: { metadata: { resourceVersion: "3" } } }));
     await clock.advance(1_000);
     expect(reflector.stats().lists).toBe(2);
-    level();
+    expectSynced();
   });
 
   it("triggers a relist with 'Too large resource version' as a status or an event", async () => {
@@ -361,7 +361,12 @@ describe("a server that was restored from a backup", () => {
 describe("handler errors and invalid objects", () => {
   it("counts and logs synchronous and asynchronous handler errors, and continues", async () => {
     let calls = 0;
-    const { server, reflector, logged, level } = await setup({
+    const {
+      server,
+      reflector,
+      logged,
+      level: expectSynced,
+    } = await setup({
       onChange: () => {
         calls++;
         if (calls === 1) throw new Error("thrown");
@@ -372,7 +377,7 @@ describe("handler errors and invalid objects", () => {
     await settle();
     expect(reflector.stats().handlerErrors).toBe(2);
     expect(logged.filter((message) => message.includes("handler"))).toHaveLength(2);
-    level();
+    expectSynced();
   });
 
   it("skips and logs an invalid object, and caches it once it is valid", async () => {

@@ -29,7 +29,7 @@ import { elapsed, type MonoTime } from "../core/time.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 import { type Change, makeObjectCache } from "./cache.ts";
 import { KubeError } from "./errors.ts";
-import { answerError, pathOf, queryOf } from "./http.ts";
+import { responseError, buildApiPath, buildQuery } from "./http.ts";
 import { parseJson } from "./json.ts";
 import type { Kind, KubeObject, Ref, Transport } from "./types.ts";
 import { errorOf, messageOf } from "../core/message.ts";
@@ -85,9 +85,9 @@ export interface Reflector<T extends KubeObject> {
 const pageSize = 500;
 const watchSeconds = { least: 20, spread: 11 };
 /** Grace period after a watch's timeout, for rounding to seconds and network latency. */
-const lateMs = 5_000;
+const watchGraceMs = 5_000;
 /** A watch that lasts this long resets the backoff. */
-const steadyMs = 10_000;
+const stableWatchMs = 10_000;
 const backoff = { baseMs: 250, ceilingMs: 10_000 };
 /** Longer throttling is an interruption, and could hide a restore of etcd. */
 const maxThrottledMs = backoff.ceilingMs;
@@ -107,7 +107,7 @@ const keyOf = ({ namespace, name }: Ref): string => (namespace === undefined ? n
 export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>): Reflector<T> => {
   const { transport, kind, clock, random, log } = options;
   const { namespace, labelSelector, fieldSelector } = options;
-  const path = pathOf(kind, namespace);
+  const path = buildApiPath(kind, namespace);
   const resource = kind.plural;
   const cache = makeObjectCache<T>();
   const unreadable = new Map<string, string>();
@@ -175,23 +175,23 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   const send = async (query: Record<string, string | number | undefined>, signal: AbortSignal) => {
     const request = {
       method: "GET" as const,
-      path: path + queryOf({ labelSelector, fieldSelector, ...query }),
+      path: path + buildQuery({ labelSelector, fieldSelector, ...query }),
       verb: "list",
       resource,
     };
-    const answer = await transport.request(request, signal);
-    if (answer.status !== 200) throw answerError(request, answer, transport);
-    const { items, metadata } = listSchema.parse(parseJson(answer.body));
+    const response = await transport.request(request, signal);
+    if (response.status !== 200) throw responseError(request, response, transport);
+    const { items, metadata } = listSchema.parse(parseJson(response.body));
     return { items: items ?? [], ...metadata };
   };
 
-  const wentBack = (from: string, to: string): Relist => {
+  const markRegressed = (from: string, to: string): Relist => {
     regressed = true;
     return new Relist(`resourceVersion went back from ${from} to ${to}`);
   };
 
   const advance = (to: string) => {
-    if (position !== undefined && isBelow(to, position)) throw wentBack(position, to);
+    if (position !== undefined && isBelow(to, position)) throw markRegressed(position, to);
     position = newest = to;
   };
 
@@ -247,7 +247,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
 
   const verify = async (from: string, signal: AbortSignal) => {
     const { resourceVersion } = await send({ limit: 1 }, signal);
-    if (isBelow(resourceVersion, from)) throw wentBack(from, resourceVersion);
+    if (isBelow(resourceVersion, from)) throw markRegressed(from, resourceVersion);
     verified = true;
   };
 
@@ -279,7 +279,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       method: "GET" as const,
       path:
         path +
-        queryOf({
+        buildQuery({
           labelSelector,
           fieldSelector,
           watch: true,
@@ -297,15 +297,15 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     signal.addEventListener("abort", stop);
     const start = clock.mono();
     let stalled = false;
-    const cancel = clock.timer(timeoutSeconds * 1000 + lateMs, () => {
+    const cancel = clock.timer(timeoutSeconds * 1000 + watchGraceMs, () => {
       stalled = true;
       attempt.abort();
     });
     counts.watches++;
     try {
-      const answer = await transport.open(request, attempt.signal);
-      if (answer.status !== 200)
-        throw answerError(request, { ...answer, body: answer.body ?? "" }, transport);
+      const response = await transport.open(request, attempt.signal);
+      if (response.status !== 200)
+        throw responseError(request, { ...response, body: response.body ?? "" }, transport);
       if (isThrottledTooLong()) {
         failures = 0;
         throw new Relist("listing again after prolonged throttling");
@@ -314,7 +314,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       accepted = true;
       resume();
       let bookmarked = false;
-      for await (const line of answer.lines) {
+      for await (const line of response.lines) {
         if (signal.aborted) return;
         if (apply(line) === "bookmark") bookmarked = true;
       }
@@ -330,7 +330,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       cancel();
       signal.removeEventListener("abort", stop);
       attempt.abort();
-      if (accepted) failures = elapsed(start, clock.mono()) >= steadyMs ? 0 : failures + 1;
+      if (accepted) failures = elapsed(start, clock.mono()) >= stableWatchMs ? 0 : failures + 1;
     }
   };
 
@@ -341,8 +341,8 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   };
 
   const retryDelayMs = (error: unknown): number => {
-    const asked = error instanceof KubeError ? (error.retryAfterMs ?? 0) : 0;
-    return Math.max(asked, backoffMs(Math.max(1, failures), backoff, random));
+    const requestedMs = error instanceof KubeError ? (error.retryAfterMs ?? 0) : 0;
+    return Math.max(requestedMs, backoffMs(Math.max(1, failures), backoff, random));
   };
 
   /** Ends early when the reflector stops; the caller checks the signal. */

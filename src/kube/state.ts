@@ -1,5 +1,5 @@
 import type { FencedResource } from "../api/fenced-resource.ts";
-import type { StateAnswer } from "../api/http.ts";
+import type { StateResponse } from "../api/http.ts";
 import { grantedToken } from "../core/lease.ts";
 import { wallTime } from "../core/time.ts";
 import { higher, noToken, parseToken } from "../core/token.ts";
@@ -14,17 +14,17 @@ export interface ReaderState {
 }
 
 /** Expiry according to the Lease's timestamps. For display only: never use it to decide ownership. */
-const expiryOf = ({ view }: FencedLease): string | null =>
+const formatExpiry = ({ view }: FencedLease): string | null =>
   view.renewTime === undefined || view.durationSeconds === undefined
     ? null
     : formatMicroTime(wallTime(view.renewTime + BigInt(view.durationSeconds) * 1_000_000n));
 
 /** Builds the state of a resource from its Lease, falling back to its status. */
-export const stateOf = (
+export const buildResourceState = (
   resource: FencedResource,
   lease: FencedLease | undefined,
   seen: ReaderState,
-): StateAnswer => {
+): StateResponse => {
   const { metadata, spec, status } = resource;
   const view = lease?.view;
   const held = view?.holder !== undefined;
@@ -40,7 +40,7 @@ export const stateOf = (
     holderPod: view?.note?.pod ?? null,
     holderLabel: view?.note?.label ?? null,
     acquired: held ? (lease?.object.spec.acquireTime ?? null) : null,
-    leaseExpiry: held && lease !== undefined ? expiryOf(lease) : null,
+    leaseExpiry: held && lease !== undefined ? formatExpiry(lease) : null,
     expired: seen.expired,
     updated: lease?.object.spec.renewTime ?? null,
     transitions: view?.transitions ?? 0,

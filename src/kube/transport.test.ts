@@ -15,8 +15,8 @@ import { TransportError } from "./errors.ts";
 import { makeTransport, type RequestCount } from "./transport.ts";
 import type { HttpRequest } from "./types.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "transport-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "transport-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 const open: (() => unknown)[] = [];
 afterEach(async () => {
   for (const close of open.splice(0)) await close();
@@ -41,7 +41,7 @@ const https = (handler: (...given: Parameters<RequestListener>) => unknown, opti
 
 let files = 0;
 const connect = (server: string, options: { cluster?: object; user?: object; timeoutMs?: number } = {}) => {
-  const path = join(folder, `config-${files++}`);
+  const path = join(directory, `config-${files++}`);
   writeFileSync(
     path,
     stringify({
@@ -308,7 +308,7 @@ describe("requests", () => {
   });
 
   it("are retried after a 401 only if the token was rotated", async () => {
-    const token = join(folder, "token");
+    const token = join(directory, "token");
     writeFileSync(token, "one");
     const seen: (string | undefined)[] = [];
     const port = await https((request, response) => {
@@ -326,7 +326,7 @@ describe("requests", () => {
   });
 
   it("are retried after a 401 with fresh plugin credentials", async () => {
-    const counter = join(folder, "asked");
+    const counter = join(directory, "asked");
     const script = `echo x >> ${counter}; printf '${credential("t%s")}' $(wc -l < ${counter})`;
     const port = await https((request, response) =>
       response.writeHead(request.headers.authorization === "Bearer t1" ? 401 : 200).end("{}"),

@@ -13,7 +13,7 @@ import { KubeError, type KubeErrorCode, TransportError } from "./errors.ts";
 import { explain } from "./explain.ts";
 import { type Flow, LineQueue } from "./lines.ts";
 import { makePool } from "./pool.ts";
-import type { HttpAnswer, HttpRequest, Transport, WatchAnswer } from "./types.ts";
+import type { KubeHttpResponse, HttpRequest, Transport, WatchResponse } from "./types.ts";
 
 /** A finished request. `code` is the HTTP status, or "none" if there was no response. */
 export interface RequestCount {
@@ -31,7 +31,7 @@ export interface TransportOptions {
   userAgent?: string;
 }
 
-interface Answered {
+interface KubeResponseHead {
   status: number;
   headers: Record<string, string>;
 }
@@ -76,8 +76,8 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
     credential: Credential,
     { signal }: AbortController,
     sink: Sink,
-  ): Promise<Answered & { flow: Flow }> => {
-    const started = Promise.withResolvers<Answered & { flow: Flow }>();
+  ): Promise<KubeResponseHead & { flow: Flow }> => {
+    const started = Promise.withResolvers<KubeResponseHead & { flow: Flow }>();
     let sent = false;
     let over = false;
     let controller: Dispatcher.DispatchController | undefined;
@@ -161,33 +161,33 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
     const limit = new AbortController();
     /** The timeout excludes loading credentials, because a plugin may prompt the user. */
     let cancelTimer: (() => void) | undefined;
-    const late = () => {
+    const onTimeout = () => {
       limit.abort(new Error(`API server ${server.origin} did not respond within ${timeoutMs} ms`));
       pools.requests.retire();
     };
     const progress = () => {
       cancelTimer?.();
-      cancelTimer = clock.timer(timeoutMs, late);
+      cancelTimer = clock.timer(timeoutMs, onTimeout);
     };
     const stop = () => limit.abort(new Error("the request was canceled", { cause: signal?.reason }));
     if (signal?.aborted === true) stop();
     signal?.addEventListener("abort", stop);
     const once = async (credential: Credential): Promise<T> => {
       progress();
-      const answer = await attempt(credential, { limit, progress });
-      count(request, String(answer.status));
-      return answer;
+      const response = await attempt(credential, { limit, progress });
+      count(request, String(response.status));
+      return response;
     };
     try {
       const first = await credentialWithin(limit);
-      const answer = await once(first);
-      if (answer.status !== 401) return answer;
+      const response = await once(first);
+      if (response.status !== 401) return response;
       access.credentials.forget();
       cancelTimer?.();
       const second = await credentialWithin(limit);
       const isSame =
         second.tlsKey === first.tlsKey && JSON.stringify(second.headers) === JSON.stringify(first.headers);
-      return isSame ? answer : await once(second);
+      return isSame ? response : await once(second);
     } catch (error) {
       if (error instanceof TransportError) count(request, "none");
       throw error;
@@ -198,19 +198,19 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
   };
 
   const plainHttp = "Client sent an HTTP request to an HTTPS server";
-  const wholeAnswer = (answered: Answered, body: string): HttpAnswer => {
-    if (answered.status === 400 && body.startsWith(plainHttp))
+  const completeResponse = (head: KubeResponseHead, body: string): KubeHttpResponse => {
+    if (head.status === 400 && body.startsWith(plainHttp))
       throw new TransportError(
         true,
         "bad_config",
         `API server ${server.origin} requires TLS: use https in ${access.names.server}`,
       );
-    return { ...answered, body };
+    return { ...head, body };
   };
 
   return {
     get source() {
-      return `${access.source} (${access.credentials.complaint()})`;
+      return `${access.source} (${access.credentials.explainUnauthorized()})`;
     },
 
     request: (request, signal) =>
@@ -219,7 +219,7 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
         // `exchange` itself reports a failure before the response starts.
         whole.promise.catch(() => {});
         const chunks: Buffer[] = [];
-        const { flow: _, ...answered } = await exchange(
+        const { flow: _, ...head } = await exchange(
           pools.requests.for(credential),
           request,
           credential,
@@ -233,34 +233,28 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
             fail: whole.reject,
           },
         );
-        return wholeAnswer(answered, await whole.promise);
+        return completeResponse(head, await whole.promise);
       }),
 
     open: (request, signal) =>
-      guarded<WatchAnswer>(request, signal, async (credential, { limit }) => {
+      guarded<WatchResponse>(request, signal, async (credential, { limit }) => {
         const queue = new LineQueue();
-        const { flow, ...answered } = await exchange(
-          pools.watches.for(credential),
-          request,
-          credential,
-          limit,
-          {
-            data: (chunk) => queue.push(chunk),
-            end: () => queue.end(),
-            fail: (error) => queue.end(error),
-          },
-        );
+        const { flow, ...head } = await exchange(pools.watches.for(credential), request, credential, limit, {
+          data: (chunk) => queue.push(chunk),
+          end: () => queue.end(),
+          fail: (error) => queue.end(error),
+        });
         queue.flow = flow;
-        if (answered.status !== 200) {
+        if (head.status !== 200) {
           const lines: string[] = [];
           for await (const line of queue.lines()) lines.push(line);
-          return { ...wholeAnswer(answered, lines.join("\n")), lines: nothing() };
+          return { ...completeResponse(head, lines.join("\n")), lines: nothing() };
         }
         // The request timeout no longer applies: the consumer decides how long a watch may be idle.
         const stop = () => limit.abort(new Error("the watch was stopped", { cause: signal.reason }));
         signal.addEventListener("abort", stop);
         queue.onEnd = () => signal.removeEventListener("abort", stop);
-        return { ...answered, lines: queue.lines() };
+        return { ...head, lines: queue.lines() };
       }),
 
     async close() {

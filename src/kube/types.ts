@@ -127,14 +127,14 @@ export interface HttpRequest {
   resource: string;
 }
 
-export interface HttpAnswer {
+export interface KubeHttpResponse {
   status: number;
   headers: Record<string, string>;
   body: string;
 }
 
 /** A watch response. `lines` ends when the connection closes, or throws a TransportError if it breaks. */
-export interface WatchAnswer {
+export interface WatchResponse {
   status: number;
   headers: Record<string, string>;
   /** The response body if the status is not 200, in which case `lines` is empty. */
@@ -149,7 +149,7 @@ export interface WatchAnswer {
 export interface Transport {
   /** Origin of the configuration, for error messages: "file F, context C". */
   readonly source?: string | undefined;
-  request(request: HttpRequest, signal?: AbortSignal): Promise<HttpAnswer>;
+  request(request: HttpRequest, signal?: AbortSignal): Promise<KubeHttpResponse>;
   /** Opens a watch on a dedicated connection. Aborting `signal` closes it. */
-  open(request: HttpRequest, signal: AbortSignal): Promise<WatchAnswer>;
+  open(request: HttpRequest, signal: AbortSignal): Promise<WatchResponse>;
 }

@@ -75,12 +75,12 @@ export const makeQueue = (options: QueueOptions): Queue => {
   metrics?.errors.inc(labels, 0);
   updateGauges();
 
-  const entryOf = (key: string): QueuedKey => {
+  const ensureEntry = (key: string): QueuedKey => {
     const known = entries.get(key);
     if (known) return known;
-    const made = { running: false, again: false, failures: 0, timer: undefined };
-    entries.set(key, made);
-    return made;
+    const created = { running: false, again: false, failures: 0, timer: undefined };
+    entries.set(key, created);
+    return created;
   };
 
   const free = (key: string, entry: QueuedKey): void => {
@@ -89,7 +89,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
 
   const add = (key: string): void => {
     if (draining) return;
-    const entry = entryOf(key);
+    const entry = ensureEntry(key);
     if (entry.running) entry.again = true;
     else waiting.add(key);
     planStart();
@@ -97,7 +97,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
 
   const addAfter = (key: string, ms: number): void => {
     if (draining) return;
-    const entry = entryOf(key);
+    const entry = ensureEntry(key);
     const due = after(clock.mono(), ms);
     if (entry.timer && entry.timer.due <= due) return;
     entry.timer?.cancel();
@@ -117,7 +117,7 @@ export const makeQueue = (options: QueueOptions): Queue => {
       for (const key of waiting) {
         if (runs.size >= concurrency) break;
         waiting.delete(key);
-        const run = runOnce(key, entryOf(key));
+        const run = runOnce(key, ensureEntry(key));
         runs.add(run);
         void run.finally(() => {
           runs.delete(run);

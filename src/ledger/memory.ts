@@ -3,7 +3,14 @@ import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
-import { type Answer, type EffectName, type LedgerEntry, type Ledger, listMost, standingOf } from "./port.ts";
+import {
+  type Answer,
+  type EffectName,
+  type LedgerEntry,
+  type Ledger,
+  maxListedEffects,
+  withExpiredClaim,
+} from "./port.ts";
 
 interface EffectRow extends EffectName {
   version: bigint;
@@ -26,7 +33,7 @@ export const makeMemoryLedger = (
   enter: (resource: string, token: Token) => void,
 ): Ledger => {
   const rows = new Map<string, EffectRow>();
-  const entryOf = ({ firstSent, changed, keepMs, effect, ...row }: EffectRow): LedgerEntry => {
+  const toEntry = ({ firstSent, changed, keepMs, effect, ...row }: EffectRow): LedgerEntry => {
     const now = clock.mono();
     const gone = elapsed(changed, now) > keepMs;
     const { answer: _, ...bare } = effect;
@@ -40,7 +47,7 @@ export const makeMemoryLedger = (
   };
   const read = (name: EffectName): LedgerEntry | undefined => {
     const row = rows.get(keyOf(name));
-    return row && entryOf(row);
+    return row && toEntry(row);
   };
   const ledger: Ledger = {
     read: async (name) => read(name),
@@ -79,13 +86,13 @@ export const makeMemoryLedger = (
       [...rows.values()]
         .filter((row) => (resource === undefined || row.resource === resource) && (!open || isOpen(row)))
         .toReversed()
-        .slice(0, listMost)
-        .map(entryOf),
+        .slice(0, maxListedEffects)
+        .map(toEntry),
     decide: async (entry, { state, reason }) => {
       const row = rows.get(keyOf(entry));
       const decided =
         row &&
-        decide(standingOf(entryOf(row)), {
+        decide(withExpiredClaim(toEntry(row)), {
           state,
           reason,
           by: "fenceline",

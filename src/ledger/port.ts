@@ -33,13 +33,13 @@ export interface LedgerEntry extends EffectName {
   changedMs: number;
 }
 
-export const listMost = 1000;
+export const maxListedEffects = 1000;
 
 /**
  * The effect as shown to operators: a send whose claim has expired is unknown, even if that is not recorded yet. This
  * depends on the ledger's clock, so other senders must not rely on it.
  */
-export const standingOf = ({ effect, changedMs, leaseMs }: LedgerEntry): Effect<Answer> =>
+export const withExpiredClaim = ({ effect, changedMs, leaseMs }: LedgerEntry): Effect<Answer> =>
   (effect.state === "sent" && changedMs > leaseMs
     ? endSend(effect, effect.sends.length - 1, "unknown")
     : undefined) ?? effect;
@@ -78,6 +78,6 @@ export interface Ledger {
   write(write: Write): Promise<bigint | undefined>;
   /** Lists up to 1,000 effects, newest first. `open` selects those without a known outcome. */
   list(filter: { resource?: string | undefined; open: boolean }): Promise<LedgerEntry[]>;
-  /** Returns false if the effect is not unknown (see {@link standingOf}) or has changed since it was read. */
+  /** Returns false if the effect is not unknown (see {@link withExpiredClaim}) or has changed since it was read. */
   decide(entry: LedgerEntry, decision: Omit<Decision, "by" | "at">): Promise<boolean>;
 }

@@ -8,7 +8,7 @@ import {
   type Ledger,
   type LedgerEntry,
   LedgerUnreachable,
-  listMost,
+  maxListedEffects,
   OutcomeUnknown,
   type Write,
 } from "./port.ts";
@@ -84,13 +84,17 @@ const entries = z.array(ledgerEntry);
 const written = z.array(z.object({ version: z.coerce.bigint().nullable() }));
 
 /** SQLSTATEs that are transient or leave the outcome unknown. */
-const passing = /^(08|53|57P0|58|40001|40P01|55P03)/;
+const transientSqlstates = /^(08|53|57P0|58|40001|40P01|55P03)/;
 
 /** Whether the server definitively rejected the statement. */
-const isRefusal = (error: unknown): boolean => {
-  if (error instanceof DatabaseError) return error.kind === "refused" && !passing.test(error.sqlstate ?? "");
+const isRejection = (error: unknown): boolean => {
+  if (error instanceof DatabaseError)
+    return error.kind === "refused" && !transientSqlstates.test(error.sqlstate ?? "");
   return (
-    error instanceof Error && "severity" in error && "code" in error && !passing.test(String(error.code))
+    error instanceof Error &&
+    "severity" in error &&
+    "code" in error &&
+    !transientSqlstates.test(String(error.code))
   );
 };
 
@@ -104,7 +108,7 @@ const isUnreachable = (error: unknown): boolean =>
 export const ledgerConnections = 17;
 
 /** The value of the `record` column. */
-export const recordOf = ({ digest, sortedDigest, scope, sends }: Effect<Answer>) => ({
+export const toRecordColumn = ({ digest, sortedDigest, scope, sends }: Effect<Answer>) => ({
   digest,
   sortedDigest,
   scope,
@@ -112,7 +116,7 @@ export const recordOf = ({ digest, sortedDigest, scope, sends }: Effect<Answer>)
 });
 
 /** The value of the `answer` column. */
-export const answerOf = ({ answer }: Effect<Answer>): { value: Answer } | null =>
+export const toAnswerColumn = ({ answer }: Effect<Answer>): { value: Answer } | null =>
   answer === undefined ? null : { value: answer };
 
 /** The entry that a claim creates for a new effect. */
@@ -130,7 +134,7 @@ export const newEntry = ({ resource, name, id, effect, leaseMs }: Omit<Write, "e
 
 /** Maps a server or network error to the errors that {@link Ledger} documents. */
 export const ledgerFailure = (error: unknown): unknown => {
-  if (isRefusal(error)) return error;
+  if (isRejection(error)) return error;
   const Failure = isUnreachable(error) ? LedgerUnreachable : OutcomeUnknown;
   return new Failure("the ledger is unavailable", { cause: error });
 };
@@ -152,12 +156,12 @@ export const makePostgresLedger = (database: Queryable): Ledger => {
       const [found] = await read(
         entries,
         "select * from fenceline.effect_claim($1, $2, $3, $4, $5, $6, $7::bigint * interval '1 ms')",
-        [resource, name, id, String(current), JSON.stringify(recordOf(effect)), leaseMs, keepMs],
+        [resource, name, id, String(current), JSON.stringify(toRecordColumn(effect)), leaseMs, keepMs],
       );
       return found ?? newEntry(write);
     },
     write: async ({ resource, name, id, expected, effect, token: current, leaseMs, keepMs }) => {
-      const answer = answerOf(effect);
+      const answer = toAnswerColumn(effect);
       const [done] = await read(
         written,
         "select fenceline.effect_write($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::bigint * interval '1 ms') as version",
@@ -168,7 +172,7 @@ export const makePostgresLedger = (database: Queryable): Ledger => {
           String(expected),
           String(current),
           effect.state,
-          JSON.stringify(recordOf(effect)),
+          JSON.stringify(toRecordColumn(effect)),
           answer && JSON.stringify(answer),
           leaseMs,
           keepMs,
@@ -177,7 +181,11 @@ export const makePostgresLedger = (database: Queryable): Ledger => {
       return done?.version ?? undefined;
     },
     list: ({ resource, open }) =>
-      read(entries, "select * from fenceline.effects($1, $2, $3)", [resource ?? null, open, listMost]),
+      read(entries, "select * from fenceline.effects($1, $2, $3)", [
+        resource ?? null,
+        open,
+        maxListedEffects,
+      ]),
     decide: async ({ resource, name, id, version }, { state, reason }) => {
       const [done] = await read(
         written,

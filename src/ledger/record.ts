@@ -1,5 +1,5 @@
 import type { Decision } from "../core/effect.ts";
-import { type LedgerEntry, standingOf } from "./port.ts";
+import { type LedgerEntry, withExpiredClaim } from "./port.ts";
 
 /** The outcomes that an operator can assign to an unknown effect. */
 export const outcomes = [
@@ -11,7 +11,7 @@ export const outcomes = [
 /** The JSON representation of an effect. Tokens are strings, as in all other APIs. */
 export const effectRecord = (entry: LedgerEntry) => {
   const { resource, name, id, answerGone, changedMs } = entry;
-  const { state, sends, answer, decision, scope } = standingOf(entry);
+  const { state, sends, answer, decision, scope } = withExpiredClaim(entry);
   return {
     resource,
     name,

@@ -1,18 +1,19 @@
 /** Translates the guard's rejection of a ledger write made on Fenceline's own connections. */
-import { guardRefusals } from "../api/problem-codes.ts";
+import { guardErrorCodes } from "../api/problem-codes.ts";
 import { DatabaseError } from "../postgres/errors.ts";
 
-export interface LedgerRefusal {
-  code: (typeof guardRefusals)[keyof typeof guardRefusals];
+export interface LedgerRejection {
+  code: (typeof guardErrorCodes)[keyof typeof guardErrorCodes];
   /** One-line message for the user. */
   detail: string;
   /** The high-water mark that the token was compared with, in decimal. */
   token: string | undefined;
 }
 
-const isOurs = (sqlstate: string): sqlstate is keyof typeof guardRefusals => sqlstate in guardRefusals;
+const isGuardSqlstate = (sqlstate: string): sqlstate is keyof typeof guardErrorCodes =>
+  sqlstate in guardErrorCodes;
 
-const advice: Record<LedgerRefusal["code"], string> = {
+const advice: Record<LedgerRejection["code"], string> = {
   stale_fencing_token: "a higher token was granted: stop, and do not retry with this token",
   missing_fencing_token: "send the token that you were granted",
   unknown_resource: "the resource is not registered in the ledger's database: see docs/guides/gateway.md",
@@ -24,10 +25,10 @@ const advice: Record<LedgerRefusal["code"], string> = {
 };
 
 /** Undefined if the error did not come from the guard. */
-export const ledgerRefusal = (error: unknown): LedgerRefusal | undefined => {
-  if (!(error instanceof DatabaseError) || error.sqlstate === undefined || !isOurs(error.sqlstate))
+export const toLedgerRejection = (error: unknown): LedgerRejection | undefined => {
+  if (!(error instanceof DatabaseError) || error.sqlstate === undefined || !isGuardSqlstate(error.sqlstate))
     return undefined;
-  const code = guardRefusals[error.sqlstate];
+  const code = guardErrorCodes[error.sqlstate];
   const { offered, accepted } = error.detail;
   const tokens = typeof offered === "string" ? `token ${offered}, high-water mark ${String(accepted)}: ` : "";
   return {
@@ -38,5 +39,5 @@ export const ledgerRefusal = (error: unknown): LedgerRefusal | undefined => {
 };
 
 /** Whether the database role lacks a privilege. */
-export const isMissingRight = (error: unknown): boolean =>
+export const isPermissionDenied = (error: unknown): boolean =>
   error instanceof DatabaseError && error.sqlstate === "42501";

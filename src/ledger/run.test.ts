@@ -11,7 +11,7 @@ import {
   type Run,
   runEffect,
   type SendResult,
-  type SendSighting,
+  type ClaimObservation,
 } from "./run.ts";
 
 const charge: EffectName = { resource: "shop/orders", name: "charge", id: "4711" };
@@ -50,7 +50,7 @@ const settled = async <T>(promise: Promise<T>): Promise<T> => {
 };
 
 /** A clock that simulates a crash: after `kill`, its timers and sleeps never fire. */
-const mortal = (): { clock: Clock; kill: () => void } => {
+const killableClock = (): { clock: Clock; kill: () => void } => {
   let dead = false;
   const never = new Promise<never>(() => {});
   return {
@@ -96,7 +96,7 @@ describe("runEffect", () => {
   });
 
   test("marks the effect unknown when its claim expires, and accepts a late response", async () => {
-    const sender = mortal();
+    const sender = killableClock();
     const answer = Promise.withResolvers<SendResult>();
     const first = runEffect(deps({ clock: sender.clock }), run, () => answer.promise);
     await clock.advance(1);
@@ -131,11 +131,11 @@ describe("runEffect", () => {
   });
 
   test("detects an expired claim across calls that do not wait", async () => {
-    const sender = mortal();
+    const sender = killableClock();
     void runEffect(deps({ clock: sender.clock }), run, () => new Promise(() => {}));
     await clock.advance(1);
     sender.kill();
-    const sightings = new Map<string, SendSighting>();
+    const sightings = new Map<string, ClaimObservation>();
     const ask = () => runEffect({ ...deps(), sightings }, { ...run, waitMs: 0 }, async () => done);
     expect(await ask()).toMatchObject({ outcome: "in_flight" });
     await clock.advance(14_000);
@@ -247,7 +247,7 @@ test("never executes an effect twice under faults", async () => {
       };
       let acts = 0;
       const callers = [1, 2, 3, 4].map(async (caller): Promise<EffectOutcome | undefined> => {
-        const sender = mortal();
+        const sender = killableClock();
         await clock.sleep(roll() * 3000);
         return runEffect(
           deps({ ledger: flaky, clock: sender.clock }),

@@ -6,7 +6,7 @@
  */
 import { hash } from "node:crypto";
 import {
-  askToSend,
+  decideSend,
   type Effect,
   endSend,
   type Fingerprint,
@@ -63,7 +63,7 @@ export type EffectOutcome =
   | { outcome: "unrecorded"; sent: SendResult; key: string };
 
 /** A version of another sender's claim, and when this process first observed it. */
-export interface SendSighting {
+export interface ClaimObservation {
   version: bigint;
   since: MonoTime;
 }
@@ -76,15 +76,15 @@ export interface RunDeps {
    * Claim observations shared between calls, so that callers that do not wait still detect an expired claim. If
    * omitted, each call starts its own observation.
    */
-  sightings?: Map<string, SendSighting>;
+  sightings?: Map<string, ClaimObservation>;
 }
 
 /** Poll interval while another sender holds the claim. */
-const lookMs = 250;
+const pollIntervalMs = 250;
 /** The oldest observation is evicted first, which restarts the expiry timer for that claim. */
-const sightingsMost = 10_000;
+const maxObservations = 10_000;
 /** Retries after an unknown outcome. The delay doubles from 100 ms, for 51 s in total. */
-const tries = 9;
+const maxRetries = 9;
 
 /** Derives the provider's idempotency key. It is formatted as a UUID, which every API accepts. */
 export const upstreamKey = (
@@ -105,22 +105,22 @@ export const upstreamKey = (
 };
 
 /** Retries with backoff on {@link OutcomeUnknown}. */
-const patiently = async <T>({ clock }: RunDeps, attempt: (failures: number) => Promise<T>): Promise<T> => {
+const withRetries = async <T>({ clock }: RunDeps, attempt: (failures: number) => Promise<T>): Promise<T> => {
   for (let failures = 0; ; failures += 1) {
     try {
       return await attempt(failures);
     } catch (error) {
-      if (!(error instanceof OutcomeUnknown) || failures >= tries) throw error;
+      if (!(error instanceof OutcomeUnknown) || failures >= maxRetries) throw error;
       await clock.sleep(100 * 2 ** failures);
     }
   }
 };
 
 /** Writes an entry. After an unknown outcome, reads it back to check whether the write was applied. */
-const surely = (deps: RunDeps, write: Write): Promise<bigint | undefined> => {
+const writeAndConfirm = (deps: RunDeps, write: Write): Promise<bigint | undefined> => {
   const { ledger } = deps;
   const mine = write.effect.sends.at(-1);
-  return patiently(deps, async (failures) => {
+  return withRetries(deps, async (failures) => {
     if (failures === 0) return ledger.write(write);
     const before = await ledger.read(write);
     const version = (before?.version ?? 0n) === write.expected ? await ledger.write(write) : undefined;
@@ -133,7 +133,7 @@ const surely = (deps: RunDeps, write: Write): Promise<bigint | undefined> => {
   });
 };
 
-const writeOf = (run: Run): Omit<Write, "expected" | "effect"> => {
+const baseWrite = (run: Run): Omit<Write, "expected" | "effect"> => {
   const { resource, name, id, token, leaseMs, keepMs } = run;
   return { resource, name, id, token, leaseMs, keepMs };
 };
@@ -145,12 +145,12 @@ const claim = async (deps: RunDeps, write: Omit<Write, "expected">): Promise<Led
   } catch (error) {
     // An unreachable ledger wrote nothing, so fail immediately.
     if (!(error instanceof OutcomeUnknown) || error instanceof LedgerUnreachable) throw error;
-    return patiently(deps, () => deps.ledger.claim(write));
+    return withRetries(deps, () => deps.ledger.claim(write));
   }
 };
 
 /** Renews the claim of an in-flight send until the returned function is called. */
-const keepClaim = (deps: RunDeps, run: Run, sender: string): (() => void) => {
+const startClaimRenewal = (deps: RunDeps, run: Run, sender: string): (() => void) => {
   const { ledger, clock } = deps;
   let isOver = false;
   const next = () => clock.timer(run.leaseMs / 3, () => void beat().catch(() => undefined));
@@ -159,7 +159,7 @@ const keepClaim = (deps: RunDeps, run: Run, sender: string): (() => void) => {
     const found = await ledger.read(run).catch(() => undefined);
     if (found?.effect.state === "sent" && found.effect.sends.at(-1)?.sender === sender)
       await ledger
-        .write({ ...writeOf(run), expected: found.version, effect: found.effect })
+        .write({ ...baseWrite(run), expected: found.version, effect: found.effect })
         .catch(() => undefined);
     if (!isOver) cancel = next();
   };
@@ -183,16 +183,16 @@ const record = async (
   while (found !== undefined) {
     const next = endSend(found.effect, index, end, answer);
     if (next === undefined) return;
-    const write = { ...writeOf(run), expected: found.version, effect: next };
-    if ((await surely(deps, write)) !== undefined) return;
-    found = await patiently(deps, () => deps.ledger.read(run));
+    const write = { ...baseWrite(run), expected: found.version, effect: next };
+    if ((await writeAndConfirm(deps, write)) !== undefined) return;
+    found = await withRetries(deps, () => deps.ledger.read(run));
   }
   throw new OutcomeUnknown("the effect is no longer in the ledger");
 };
 
 /** Returns when this version of the claim was first observed. */
 const unchangedSince = (
-  sightings: Map<string, SendSighting>,
+  sightings: Map<string, ClaimObservation>,
   { resource, name, id, version }: LedgerEntry,
   now: MonoTime,
 ): MonoTime => {
@@ -202,7 +202,7 @@ const unchangedSince = (
   sightings.delete(key);
   sightings.set(key, { version, since: now });
   const [oldest] = sightings.keys();
-  if (sightings.size > sightingsMost && oldest !== undefined) sightings.delete(oldest);
+  if (sightings.size > maxObservations && oldest !== undefined) sightings.delete(oldest);
   return now;
 };
 
@@ -218,7 +218,7 @@ const sendClaimed = async (
 ): Promise<EffectOutcome> => {
   const { effect, version } = entry;
   const { key, sender, from } = claimed;
-  const stop = keepClaim(deps, run, sender);
+  const stop = startClaimRenewal(deps, run, sender);
   const sent = await send(key, from === "unknown").finally(stop);
   const staysUnknown = isInconclusive(claimed, sent.end, sent.conclusive === true);
   try {
@@ -233,10 +233,10 @@ const sendClaimed = async (
 };
 
 export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promise<EffectOutcome> => {
-  const { clock, random, sightings = new Map<string, SendSighting>() } = deps;
+  const { clock, random, sightings = new Map<string, ClaimObservation>() } = deps;
   const sender = random.uuid();
   const ask = (entry?: LedgerEntry): SendDecision<Answer> =>
-    askToSend(entry?.effect, {
+    decideSend(entry?.effect, {
       token: run.token,
       sender,
       at: formatMicroTime(clock.wall()),
@@ -256,12 +256,12 @@ export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promis
     });
   const first = ask();
   if (first.outcome !== "send") throw new Error("unreachable: a new effect can always be sent");
-  const begun = clock.mono();
+  const startedAt = clock.mono();
   /** When the ledger was last read before this send was claimed. */
-  let decided = begun;
-  for (let looked = begun; ; looked = clock.mono()) {
+  let decided = startedAt;
+  for (let readAt = startedAt; ; readAt = clock.mono()) {
     run.signal?.throwIfAborted();
-    const entry = await claim(deps, { ...writeOf(run), effect: first.effect });
+    const entry = await claim(deps, { ...baseWrite(run), effect: first.effect });
     const { effect, version } = entry;
     const last = effect.sends.at(-1);
     if (effect.state === "sent" && last?.sender === sender) {
@@ -275,9 +275,9 @@ export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promis
     }
     const asked = ask(entry);
     if (asked.outcome === "send") {
-      decided = looked;
+      decided = readAt;
       // The next iteration checks that this write was applied and is still the latest.
-      await surely(deps, { ...writeOf(run), expected: version, effect: asked.effect });
+      await writeAndConfirm(deps, { ...baseWrite(run), expected: version, effect: asked.effect });
       continue;
     }
     if (asked.outcome === "reused") return { outcome: "reused", entry };
@@ -286,10 +286,18 @@ export const runEffect = async (deps: RunDeps, run: Run, send: SendOnce): Promis
     if (elapsed(unchangedSince(sightings, entry, now), now) >= entry.leaseMs) {
       const given = endSend(effect, effect.sends.length - 1, "unknown");
       if (given !== undefined)
-        await surely(deps, { ...writeOf(run), leaseMs: entry.leaseMs, expected: version, effect: given });
+        await writeAndConfirm(deps, {
+          ...baseWrite(run),
+          leaseMs: entry.leaseMs,
+          expected: version,
+          effect: given,
+        });
       continue;
     }
-    if (elapsed(begun, now) >= run.waitMs) return { outcome: "in_flight", entry };
-    await clock.sleep(Math.min(lookMs, Math.max(1, run.waitMs - elapsed(begun, now))), run.signal);
+    if (elapsed(startedAt, now) >= run.waitMs) return { outcome: "in_flight", entry };
+    await clock.sleep(
+      Math.min(pollIntervalMs, Math.max(1, run.waitMs - elapsed(startedAt, now))),
+      run.signal,
+    );
   }
 };

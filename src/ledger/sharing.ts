@@ -8,28 +8,35 @@ import { DatabaseError } from "../postgres/errors.ts";
 import { sql, type Statement } from "../postgres/sql.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Ledger, Write } from "./port.ts";
-import { answerOf, ledgerEntry, ledgerFailure, makePostgresLedger, newEntry, recordOf } from "./postgres.ts";
+import {
+  toAnswerColumn,
+  ledgerEntry,
+  ledgerFailure,
+  makePostgresLedger,
+  newEntry,
+  toRecordColumn,
+} from "./postgres.ts";
 
 /** Maximum time for which a statement waiting for a lock delays other calls. */
-const patienceMs = 100;
+const batchTimeoutMs = 100;
 /** Limits the statement size, because stored responses can be large. */
-const mostTogether = 16;
+const maxBatchSize = 16;
 
-interface SharedCall<In, Out> {
+interface BatchedCall<In, Out> {
   input: In;
   resolve: (out: Out | Promise<Out>) => void;
   reject: (error: unknown) => void;
 }
 
 /** `together` returns undefined if any input was rejected and nothing was written. Each input is then retried alone. */
-const share = <In extends Pick<Write, "resource" | "token">, Out>(
+const batchCalls = <In extends Pick<Write, "resource" | "token">, Out>(
   clock: Pick<Clock, "timer">,
   alone: (input: In) => Promise<Out>,
   together: (inputs: readonly In[]) => Promise<Out[] | undefined>,
 ): ((input: In) => Promise<Out>) => {
   /** Queued calls for each holder with a statement in flight. They share a token, so all are stale or none is. */
-  const lines = new Map<string, SharedCall<In, Out>[]>();
-  const run = async (calls: readonly SharedCall<In, Out>[]): Promise<void> => {
+  const queues = new Map<string, BatchedCall<In, Out>[]>();
+  const run = async (calls: readonly BatchedCall<In, Out>[]): Promise<void> => {
     try {
       const inputs = calls.map(({ input }) => input);
       const outs = calls.length > 1 ? await together(inputs) : undefined;
@@ -43,17 +50,17 @@ const share = <In extends Pick<Write, "resource" | "token">, Out>(
       for (const { reject } of calls) reject(error);
     }
   };
-  const start = (holder: string, line: SharedCall<In, Out>[]): void => {
-    const calls = line.splice(0, mostTogether);
-    lines.set(holder, line);
+  const start = (holder: string, queue: BatchedCall<In, Out>[]): void => {
+    const calls = queue.splice(0, maxBatchSize);
+    queues.set(holder, queue);
     let isOver = false;
     const next = () => {
       if (isOver) return;
       isOver = true;
-      if (line.length > 0) start(holder, line);
-      else lines.delete(holder);
+      if (queue.length > 0) start(holder, queue);
+      else queues.delete(holder);
     };
-    const cancel = clock.timer(patienceMs, next);
+    const cancel = clock.timer(batchTimeoutMs, next);
     const finish = async () => {
       await run(calls);
       cancel();
@@ -65,9 +72,9 @@ const share = <In extends Pick<Write, "resource" | "token">, Out>(
     const { promise, resolve, reject } = Promise.withResolvers<Out>();
     const call = { input, resolve, reject };
     const holder = `${input.resource} ${input.token}`;
-    const line = lines.get(holder);
-    if (line === undefined) start(holder, [call]);
-    else line.push(call);
+    const queue = queues.get(holder);
+    if (queue === undefined) start(holder, [call]);
+    else queue.push(call);
     return promise;
   };
 };
@@ -76,15 +83,15 @@ const claimed = z.object({ n: z.number(), entry: ledgerEntry });
 const written = z.object({ n: z.number(), version: z.coerce.bigint().nullable() });
 
 /** Builds the row set `w` with one row per write. `n` is the index of the write. */
-const rowsOf = (writes: readonly (Omit<Write, "expected"> & { expected?: bigint })[]): string => {
+const toRecordset = (writes: readonly (Omit<Write, "expected"> & { expected?: bigint })[]): string => {
   const rows = writes.map(({ effect, token, expected, ...write }, n) => ({
     ...write,
     n,
     token: String(token),
     expected: expected?.toString(),
     state: effect.state,
-    record: recordOf(effect),
-    answer: answerOf(effect),
+    record: toRecordColumn(effect),
+    answer: toAnswerColumn(effect),
   }));
   return sql`json_to_recordset(${JSON.stringify(rows)}) as w(n int, resource text, name text, id text, expected bigint,
     token bigint, state text, record jsonb, answer jsonb, "leaseMs" int, "keepMs" bigint)`;
@@ -98,7 +105,7 @@ export const makeSharingLedger = (
   /** Returns undefined if the server rejected the batch, in which case nothing was written. */
   const run = async <Row>(statement: Statement<Row>): Promise<Row[] | undefined> => {
     try {
-      return await database.run(statement, { lockMs: patienceMs });
+      return await database.run(statement, { lockMs: batchTimeoutMs });
     } catch (error) {
       if (error instanceof DatabaseError && error.kind === "refused") return undefined;
       throw ledgerFailure(error);
@@ -106,12 +113,12 @@ export const makeSharingLedger = (
   };
   return {
     ...ledger,
-    claim: share(
+    claim: batchCalls(
       clock,
       (write: Omit<Write, "expected">) => ledger.claim(write),
       async (writes) => {
         const rows = await run({
-          text: `select w.n, to_jsonb(e) as entry from ${rowsOf(writes)},
+          text: `select w.n, to_jsonb(e) as entry from ${toRecordset(writes)},
           fenceline.effect_claim(w.resource, w.name, w.id, w.token, w.record, w."leaseMs", w."keepMs" * interval '1 ms') e`,
           row: claimed,
         });
@@ -119,13 +126,13 @@ export const makeSharingLedger = (
         return rows && writes.map((write, n) => entries.get(n) ?? newEntry(write));
       },
     ),
-    write: share(
+    write: batchCalls(
       clock,
       (write: Write) => ledger.write(write),
       async (writes) => {
         const rows = await run({
           text: `select w.n, fenceline.effect_write(w.resource, w.name, w.id, w.expected, w.token, w.state, w.record, w.answer,
-          w."leaseMs", w."keepMs" * interval '1 ms') as version from ${rowsOf(writes)}`,
+          w."leaseMs", w."keepMs" * interval '1 ms') as version from ${toRecordset(writes)}`,
           row: written,
         });
         const versions = new Map(rows?.map(({ n, version }) => [n, version ?? undefined]));

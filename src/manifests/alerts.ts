@@ -31,7 +31,7 @@ const stuck = [
 ] as const satisfies readonly ProblemCode[];
 
 /** Rejected writes per second. */
-const refused = (window: string): string =>
+const rejectionRate = (window: string): string =>
   ["stale", "missing_token"]
     .map((why) => `sum ${by()} (rate(fenceline_${why}_rejections_total[${window}]))`)
     .join(" + ");
@@ -73,7 +73,7 @@ const alerts = {
     summary: "Boundaries reject many more writes than they did over the last day.",
     severity: "warning",
     // More than ten in 15 minutes, and three times the day's average.
-    expr: `(${refused("15m")}) > 10 / 900 and (${refused("15m")}) > 3 * (${refused("1d")})`,
+    expr: `(${rejectionRate("15m")}) > 10 / 900 and (${rejectionRate("15m")}) > 3 * (${rejectionRate("1d")})`,
     for: "5m",
     checks: ["FL019"],
   },

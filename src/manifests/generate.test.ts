@@ -33,7 +33,7 @@ const structural = (schema: Schema): boolean =>
   (schema.type !== "integer" || schema.format === "int32" || schema.format === "int64");
 
 /** Whether the description states the bounds and default, which kubectl explain does not otherwise show. */
-const toldInWords = ({ description = "", minimum, maximum, maxItems, ...schema }: Schema): boolean =>
+const describesBounds = ({ description = "", minimum, maximum, maxItems, ...schema }: Schema): boolean =>
   [minimum, maximum, maxItems].every((bound) => bound === undefined || description.includes(String(bound))) &&
   (schema.default === undefined || typeof schema.default === "object" || /default/i.test(description));
 
@@ -77,12 +77,12 @@ describe("generated files", () => {
 
 describe.each(definitions)("%s", (_, root) => {
   test("describes every field", () => {
-    const silent = walk(root, "")
+    const undocumented = walk(root, "")
       .filter(
         ([path, schema]) => !path.startsWith(".metadata") && !path.endsWith("[]") && !schema.description,
       )
       .map(([path]) => path);
-    expect(silent).toEqual([]);
+    expect(undocumented).toEqual([]);
   });
 
   test("is structural", () => {
@@ -90,10 +90,10 @@ describe.each(definitions)("%s", (_, root) => {
   });
 
   test("states bounds and defaults in spec descriptions", () => {
-    const silent = walk(root, "")
+    const undocumented = walk(root, "")
       .filter(([path]) => path.startsWith(".spec") && !path.endsWith("[]"))
-      .filter(([, schema]) => !toldInWords(schema));
-    expect(silent).toEqual([]);
+      .filter(([, schema]) => !describesBounds(schema));
+    expect(undocumented).toEqual([]);
   });
 });
 

@@ -13,7 +13,7 @@ import { systemNamespace, systemService } from "../api/names.ts";
 import { runbookIndex } from "./alerts.ts";
 import { chartFiles } from "./chart.ts";
 import { injectionWebhook } from "./webhook.ts";
-import { taskStatesPicture } from "./task-states.ts";
+import { taskStateDiagram } from "./task-states.ts";
 import { checksPage, customResourcesPage, httpApiPage } from "./reference.ts";
 
 const guide = readFileSync(new URL("../../docs/guides/tasks.md", import.meta.url), "utf8");
@@ -28,7 +28,7 @@ export const generated = (): Map<string, string> =>
     ["deploy/webhook/injection.yaml", yaml([injectionWebhook({ systemNamespace, service: systemService })])],
     ...chartFiles(),
     ["docs/runbook/README.md", page(runbookIndex())],
-    ["docs/guides/tasks.md", guide.replace(/```mermaid\n[^]*?```/, taskStatesPicture())],
+    ["docs/guides/tasks.md", guide.replace(/```mermaid\n[^]*?```/, taskStateDiagram())],
     ["docs/reference/crds.md", page(customResourcesPage(definitions))],
     ["docs/reference/http-api.md", page(httpApiPage())],
     ["docs/reference/doctor.md", page(checksPage())],

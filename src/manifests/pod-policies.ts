@@ -7,9 +7,9 @@ import {
   agentContainer,
   lossActions,
   probePort,
-  resourcesMax,
+  maxResourcesPerPod,
   subdomain,
-  waits,
+  waitModes,
 } from "../api/agent-config.ts";
 import {
   agentBounds,
@@ -17,19 +17,19 @@ import {
   injectLabel,
   memoryMessage,
   podAnnotations,
-  shapes,
-  waitTimeoutMax,
+  annotationPatterns,
+  maxWaitTimeoutSeconds,
   webhookName,
   yieldMessage,
 } from "../api/injection.ts";
-import { taskNameMax } from "../api/fenced-task.ts";
+import { maxTaskNameLength } from "../api/fenced-task.ts";
 import { group, taskLabel } from "../api/names.ts";
 import { knownProxies } from "../core/pod-roles.ts";
 import { both, cel, type Policy, type Validation } from "./policy.ts";
 
 const either = (...parts: string[]): string => parts.join(" || ");
 const list = (words: readonly string[]): string => `[${words.map(cel).join(", ")}]`;
-const notes = list(Object.values(podAnnotations));
+const annotationKeys = list(Object.values(podAnnotations));
 
 const label = (object: "object" | "oldObject", key = injectLabel): string =>
   `${object}.metadata.?labels[?${cel(key)}].orValue('')`;
@@ -109,7 +109,7 @@ export const podPolicy = (repository: string): Policy => {
       {
         expression: either(
           "oldObject == null",
-          `${notes}.all(key, ${annotation("object")} == ${annotation("oldObject")})`,
+          `${annotationKeys}.all(key, ${annotation("object")} == ${annotation("oldObject")})`,
         ),
         message: `the annotations ${group}/… of a pod are immutable because its agent has read them: create a new pod`,
         reason: "Invalid",
@@ -119,38 +119,43 @@ export const podPolicy = (repository: string): Policy => {
 };
 
 /** CEL: the value of a pod template annotation, or `otherwise` if it is missing. */
-const note = (key: string, otherwise = ""): string =>
+const templateAnnotation = (key: string, otherwise = ""): string =>
   `variables.template.?metadata.?annotations[?${cel(key)}].orValue(${cel(otherwise)})`;
 const names = (key: string): string =>
-  `${note(key)}.split(',').map(name, name.trim()).filter(name, name != '')`;
+  `${templateAnnotation(key)}.split(',').map(name, name.trim()).filter(name, name != '')`;
 
-const refused = "its pods will be rejected";
+const rejectionPrefix = "its pods will be rejected";
 
 /** Validates an optional annotation. `fine` is a valid value to substitute when it is missing. */
-const noted = (key: string, fine: string, rule: (text: string) => string, say: string): Validation => ({
-  expression: rule(note(key, fine)),
-  message: `${refused}: ${key} of the pod template is invalid: ${say}`,
+const validateAnnotation = (
+  key: string,
+  fine: string,
+  rule: (text: string) => string,
+  hint: string,
+): Validation => ({
+  expression: rule(templateAnnotation(key, fine)),
+  message: `${rejectionPrefix}: ${key} of the pod template is invalid: ${hint}`,
 });
 const oneOf = (key: string, words: readonly [string, ...string[]]): Validation =>
-  noted(key, words[0], (text) => `${text} in ${list(words)}`, `give ${words.join(" or ")}`);
-const shaped = (text: string, shape: RegExp): string => `${text}.matches(${cel(shape.source)})`;
+  validateAnnotation(key, words[0], (text) => `${text} in ${list(words)}`, `give ${words.join(" or ")}`);
+const matchesPattern = (text: string, shape: RegExp): string => `${text}.matches(${cel(shape.source)})`;
 const quantity = (
   key: string,
   shape: RegExp,
   unit: string,
   { least, most }: { least: number; most: number },
-  say: string,
+  hint: string,
 ): Validation =>
-  noted(
+  validateAnnotation(
     key,
     `${least}${unit}`,
     (text) =>
       both(
-        shaped(text, shape),
+        matchesPattern(text, shape),
         `quantity(${text}).compareTo(quantity('${least}${unit}')) >= 0`,
         `quantity(${text}).compareTo(quantity('${most}${unit}')) <= 0`,
       ),
-    say,
+    hint,
   );
 
 const isWindows = either(
@@ -159,7 +164,7 @@ const isWindows = either(
 );
 
 /** Sentinel for a missing opt-in label. It is not a valid label value. */
-const forgotten = cel("-");
+const missingLabel = cel("-");
 
 /** CEL: container `c` has no liveness probe, or one that the agent can forward. */
 const stopsOnLoss = either(
@@ -171,50 +176,57 @@ const stopsOnLoss = either(
 
 const common: Validation[] = [
   {
-    expression: `variables.inject != ${forgotten}`,
+    expression: `variables.inject != ${missingLabel}`,
     message: `its pods run without a token: ${group} settings apply only with the label ${injectLabel}: "true" on the pod template`,
   },
   {
-    expression: `variables.inject in ['true', ${forgotten}]`,
-    message: `${refused}: the label ${injectLabel} of the pod template must be "true" or "false"`,
+    expression: `variables.inject in ['true', ${missingLabel}]`,
+    message: `${rejectionPrefix}: the label ${injectLabel} of the pod template must be "true" or "false"`,
   },
   {
     expression: "size(variables.resources) > 0",
-    message: `${refused}: name the resources in the annotation ${podAnnotations.resources} of the pod template`,
+    message: `${rejectionPrefix}: name the resources in the annotation ${podAnnotations.resources} of the pod template`,
   },
   {
     expression: both(
-      `size(variables.resources) <= ${resourcesMax}`,
-      `variables.resources.all(name, ${shaped("name", subdomain)})`,
+      `size(variables.resources) <= ${maxResourcesPerPod}`,
+      `variables.resources.all(name, ${matchesPattern("name", subdomain)})`,
     ),
-    message: `${refused}: ${podAnnotations.resources} of the pod template is invalid: give 1 to ${resourcesMax} names of FencedResources, comma-separated`,
+    message: `${rejectionPrefix}: ${podAnnotations.resources} of the pod template is invalid: give 1 to ${maxResourcesPerPod} names of FencedResources, comma-separated`,
   },
   {
-    expression: `variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith(${cel(`${group}/`)}) || key in ${notes})`,
-    message: `${refused}: an annotation ${group}/… of the pod template is unknown: check its spelling`,
+    expression: `variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith(${cel(`${group}/`)}) || key in ${annotationKeys})`,
+    message: `${rejectionPrefix}: an annotation ${group}/… of the pod template is unknown: check its spelling`,
   },
   {
     expression: `${names(podAnnotations.gateway)}.all(name, name in variables.resources)`,
-    message: `${refused}: ${podAnnotations.gateway} of the pod template must list resources from ${podAnnotations.resources}`,
+    message: `${rejectionPrefix}: ${podAnnotations.gateway} of the pod template must list resources from ${podAnnotations.resources}`,
   },
   oneOf(podAnnotations.onLoss, lossActions),
-  oneOf(podAnnotations.wait, waits),
-  noted(
+  oneOf(podAnnotations.wait, waitModes),
+  validateAnnotation(
     podAnnotations.yieldAfter,
     "Never",
     (text) =>
-      either(`${text} == 'Never'`, both(shaped(text, shapes.seconds), `int(${text}) <= ${waitTimeoutMax}`)),
+      either(
+        `${text} == 'Never'`,
+        both(matchesPattern(text, annotationPatterns.seconds), `int(${text}) <= ${maxWaitTimeoutSeconds}`),
+      ),
     yieldMessage,
   ),
-  noted(
+  validateAnnotation(
     podAnnotations.waitTimeout,
     "1",
-    (text) => both(shaped(text, shapes.seconds), `int(${text}) <= ${waitTimeoutMax}`),
-    `give whole seconds from 1 to ${waitTimeoutMax}`,
+    (text) =>
+      both(matchesPattern(text, annotationPatterns.seconds), `int(${text}) <= ${maxWaitTimeoutSeconds}`),
+    `give whole seconds from 1 to ${maxWaitTimeoutSeconds}`,
   ),
   {
-    expression: either(`${note(podAnnotations.waitTimeout)} == ''`, "variables.wait == 'Block'"),
-    message: `${refused}: ${podAnnotations.waitTimeout} requires ${podAnnotations.wait}: Block: remove one of them`,
+    expression: either(
+      `${templateAnnotation(podAnnotations.waitTimeout)} == ''`,
+      "variables.wait == 'Block'",
+    ),
+    message: `${rejectionPrefix}: ${podAnnotations.waitTimeout} requires ${podAnnotations.wait}: Block: remove one of them`,
   },
   {
     expression: either(
@@ -224,7 +236,7 @@ const common: Validation[] = [
         "variables.covered.all(name, variables.template.spec.containers.exists(c, c.name == name) || variables.template.spec.?initContainers.orValue([]).exists(c, c.name == name))",
       ),
     ),
-    message: `${refused}: ${podAnnotations.containers} of the pod template is empty or names an unknown container: correct it, or remove it`,
+    message: `${rejectionPrefix}: ${podAnnotations.containers} of the pod template is empty or names an unknown container: correct it, or remove it`,
   },
   {
     expression: either(
@@ -235,36 +247,36 @@ const common: Validation[] = [
         "variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || c.name in variables.proxies || c.?restartPolicy.orValue('') == 'Always')",
       ),
     ),
-    message: `${refused}: ${podAnnotations.wait}: Skip wraps the command of each container: set command in each, and set restartPolicy to Never`,
+    message: `${rejectionPrefix}: ${podAnnotations.wait}: Skip wraps the command of each container: set command in each, and set restartPolicy to Never`,
   },
   {
     expression: either(
       "variables.task == ''",
       both(
-        `${shaped("variables.task", subdomain)} && size(variables.task) <= ${taskNameMax}`,
+        `${matchesPattern("variables.task", subdomain)} && size(variables.task) <= ${maxTaskNameLength}`,
         "size(variables.resources) == 1",
         "variables.wait != 'Start'",
       ),
     ),
-    message: `${refused}: the label ${taskLabel} of the pod template must name a FencedTask, and requires exactly the task's resource and a ${podAnnotations.wait} other than Start`,
+    message: `${rejectionPrefix}: the label ${taskLabel} of the pod template must name a FencedTask, and requires exactly the task's resource and a ${podAnnotations.wait} other than Start`,
   },
   {
     expression: `${label("object", taskLabel)} in ['', variables.task]`,
     message: `its pods are not attempts of the FencedTask that its own label ${taskLabel} names: put the label on the pod template`,
   },
-  quantity(podAnnotations.agentCpu, shapes.cpu, "m", agentBounds.cpu, cpuMessage),
-  quantity(podAnnotations.agentMemory, shapes.memory, "Mi", agentBounds.memory, memoryMessage),
+  quantity(podAnnotations.agentCpu, annotationPatterns.cpu, "m", agentBounds.cpu, cpuMessage),
+  quantity(podAnnotations.agentMemory, annotationPatterns.memory, "Mi", agentBounds.memory, memoryMessage),
   {
     expression: "!variables.template.spec.?hostNetwork.orValue(false)",
-    message: `${refused}: on the host's network agent ports would conflict. Remove hostNetwork`,
+    message: `${rejectionPrefix}: on the host's network agent ports would conflict. Remove hostNetwork`,
   },
   {
     expression: `!(${isWindows})`,
-    message: `${refused}: the agent runs on Linux. Remove the label ${injectLabel}`,
+    message: `${rejectionPrefix}: the agent runs on Linux. Remove the label ${injectLabel}`,
   },
   {
     expression: either(
-      `${note(podAnnotations.onLoss)} == 'Report'`,
+      `${templateAnnotation(podAnnotations.onLoss)} == 'Report'`,
       both(
         `variables.template.spec.containers.all(c, ${stopsOnLoss} || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies))`,
         `variables.template.spec.?initContainers.orValue([]).all(c, ${stopsOnLoss} || !(c.name in variables.covered))`,
@@ -275,12 +287,12 @@ const common: Validation[] = [
   },
 ];
 
-const alone: Validation = {
+const singleReplica: Validation = {
   expression: either("variables.wait == 'Start'", "object.spec.?replicas.orValue(1) <= 1"),
   message: `only one replica can hold the resource and the others wait without ever being ready: set replicas to 1, or ${podAnnotations.wait} to Start for hot standbys`,
 };
 
-const ofJobs = (job: string): Validation[] => [
+const jobValidations = (job: string): Validation[] => [
   {
     expression: `${job}.?podReplacementPolicy.orValue('') == 'Failed'`,
     message:
@@ -311,7 +323,7 @@ const warning = (apiGroup: string, plural: string, template: string, more: reado
     `${each}.?metadata.?annotations`,
   ]);
   const named = `[${places.join(", ")}].exists(each, each.orValue({}).exists(key, key.startsWith(${cel(`${group}/`)})))`;
-  const asked = `${template}.?metadata.?labels[?${cel(injectLabel)}].orValue(${named} ? ${forgotten} : 'false')`;
+  const optIn = `${template}.?metadata.?labels[?${cel(injectLabel)}].orValue(${named} ? ${missingLabel} : 'false')`;
   return {
     name: `warn-${plural}`,
     comment: `Warns about ${plural} whose pod template has invalid or ineffective Fenceline settings.`,
@@ -320,7 +332,7 @@ const warning = (apiGroup: string, plural: string, template: string, more: reado
       {
         name: "asks",
         // Any value other than "false" is treated as an intent to opt in.
-        expression: `${asked} != 'false'`,
+        expression: `${optIn} != 'false'`,
       },
       {
         // Skip built-in controllers, which ignore warnings.
@@ -330,9 +342,9 @@ const warning = (apiGroup: string, plural: string, template: string, more: reado
     ],
     variables: [
       { name: "template", expression: template },
-      { name: "inject", expression: asked },
+      { name: "inject", expression: optIn },
       { name: "resources", expression: names(podAnnotations.resources) },
-      { name: "wait", expression: note(podAnnotations.wait, "Block") },
+      { name: "wait", expression: templateAnnotation(podAnnotations.wait, "Block") },
       {
         name: "task",
         expression: `variables.template.?metadata.?labels[?${cel(taskLabel)}].orValue('')`,
@@ -347,13 +359,13 @@ const warning = (apiGroup: string, plural: string, template: string, more: reado
 
 /** One policy per workload kind, because their rules differ. */
 export const warningPolicies = (): Policy[] => [
-  warning("batch", "jobs", "object.spec.template", ofJobs("object.spec")),
+  warning("batch", "jobs", "object.spec.template", jobValidations("object.spec")),
   warning(
     "batch",
     "cronjobs",
     "object.spec.jobTemplate.spec.template",
-    ofJobs("object.spec.jobTemplate.spec"),
+    jobValidations("object.spec.jobTemplate.spec"),
   ),
-  warning("apps", "deployments", "object.spec.template", [alone, rollout]),
-  warning("apps", "statefulsets", "object.spec.template", [alone]),
+  warning("apps", "deployments", "object.spec.template", [singleReplica, rollout]),
+  warning("apps", "statefulsets", "object.spec.template", [singleReplica]),
 ];

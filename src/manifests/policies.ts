@@ -17,7 +17,7 @@ import {
   version,
 } from "../api/names.ts";
 import { podPolicy, warningPolicies } from "./pod-policies.ts";
-import { both, cel, manifest, note, type Policy, same } from "./policy.ts";
+import { both, cel, manifest, annotationValue, type Policy, same } from "./policy.ts";
 import { boundarySections } from "../api/boundary-spec.ts";
 import { secretChecks } from "./secret-checks.ts";
 import { tokenPattern } from "../api/text.ts";
@@ -79,19 +79,19 @@ const leasePolicy = (ours: string): Policy => {
         ),
       },
       { name: "fenced", expression: `oldObject != null && ${label("oldObject")} != ''` },
-      { name: "token", expression: note("object", token) },
-      { name: "ceiling", expression: note("object", ceiling) },
-      { name: "oldToken", expression: `oldObject == null ? '' : ${note("oldObject", token)}` },
+      { name: "token", expression: annotationValue("object", token) },
+      { name: "ceiling", expression: annotationValue("object", ceiling) },
+      { name: "oldToken", expression: `oldObject == null ? '' : ${annotationValue("oldObject", token)}` },
       {
         name: "credited",
-        expression: `variables.fenced && ${note("oldObject", creditUid)} == string(oldObject.metadata.uid)`,
+        expression: `variables.fenced && ${annotationValue("oldObject", creditUid)} == string(oldObject.metadata.uid)`,
       },
       { name: "wellFormed", expression: `(${wellFormed("token")}) && (${wellFormed("ceiling")})` },
     ],
     validations: [
       {
         expression: "variables.ours || variables.harmless",
-        messageExpression: `'Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release ' + object.metadata.namespace + '/' + ${note("object", resource)} + ' --force --reason ..."'`,
+        messageExpression: `'Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release ' + object.metadata.namespace + '/' + ${annotationValue("object", resource)} + ' --force --reason ..."'`,
         message: `Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release --force"`,
         reason: "Forbidden",
       },
@@ -117,7 +117,7 @@ const leasePolicy = (ours: string): Policy => {
         reason: "Invalid",
       },
       {
-        expression: `!variables.credited || ${note("object", creditUid)} == ${note("oldObject", creditUid)}`,
+        expression: `!variables.credited || ${annotationValue("object", creditUid)} == ${annotationValue("oldObject", creditUid)}`,
         message: `${creditUid} is immutable: it binds the reserved token range to this Lease`,
         reason: "Invalid",
       },
@@ -198,7 +198,7 @@ const sequencePolicy = (ours: string): Policy => ({
       reason: "Forbidden",
     },
     {
-      expression: `oldObject == null || ${note("oldObject", confirmDelete)} == variables.resource`,
+      expression: `oldObject == null || ${annotationValue("oldObject", confirmDelete)} == variables.resource`,
       messageExpression: `'tokens of ' + variables.resource + ' may be reissued without this sequence. To confirm: kubectl annotate fencedsequence ' + oldObject.metadata.name + ' ${confirmDelete}=' + variables.resource`,
       message: `tokens may be reissued without this sequence: set the annotation ${confirmDelete} to spec.resource first`,
       reason: "Forbidden",
@@ -231,7 +231,7 @@ const definitionPolicy = (): Policy => ({
     },
   ],
   validations: Object.entries(definitionRisks).map(([name, risk]) => ({
-    expression: `oldObject.metadata.name != ${cel(name)} || ${note("oldObject", confirmDelete)} == ${cel(name)}`,
+    expression: `oldObject.metadata.name != ${cel(name)} || ${annotationValue("oldObject", confirmDelete)} == ${cel(name)}`,
     message: `${risk}. To confirm: kubectl annotate crd ${name} ${confirmDelete}=${name}`,
     reason: "Forbidden",
   })),
@@ -257,7 +257,7 @@ const resourcePolicy = (): Policy => ({
       reason: "Forbidden",
     },
     {
-      expression: `int(object.spec.tokens.floor) <= ${halfOfRange} || int(object.spec.tokens.floor) == variables.oldFloor || ${note("object", confirmFloor)} == object.spec.tokens.floor`,
+      expression: `int(object.spec.tokens.floor) <= ${halfOfRange} || int(object.spec.tokens.floor) == variables.oldFloor || ${annotationValue("object", confirmFloor)} == object.spec.tokens.floor`,
       messageExpression: `'spec.tokens.floor ' + object.spec.tokens.floor + ' permanently uses up more than half of the tokens of this name, even if the resource is recreated. To confirm, set the annotation ${confirmFloor}=' + object.spec.tokens.floor`,
       message: `a spec.tokens.floor above 2^62 must be repeated in the annotation ${confirmFloor}`,
       reason: "Forbidden",

@@ -31,7 +31,7 @@ export interface Policy {
 export const cel = (text: string): string => `'${text.replaceAll("\\", "\\\\").replaceAll("'", "\\'")}'`;
 
 /** CEL: an annotation's value, or "" if it is missing. */
-export const note = (object: "object" | "oldObject", key: string): string =>
+export const annotationValue = (object: "object" | "oldObject", key: string): string =>
   `${object}.metadata.?annotations[?${cel(key)}].orValue('')`;
 
 /** CEL: the field is equal in the old and new object, or missing in both. */

@@ -59,13 +59,13 @@ const rows = (field: Field, path: string): string[][] =>
     ];
   });
 
-const refusals = (field: Field, path: string): string[][] => [
+const validationRows = (field: Field, path: string): string[][] => [
   ...(field["x-kubernetes-validations"] ?? []).map((rule) => [
     `\`${path}${rule.fieldPath ?? ""}\``,
     rule.message,
   ]),
   ...Object.entries(field.properties ?? {}).flatMap(([name, child]) =>
-    refusals(child, path === "" ? name : `${path}.${name}`),
+    validationRows(child, path === "" ? name : `${path}.${name}`),
   ),
 ];
 
@@ -88,7 +88,7 @@ const kindSection = (definition: Definition): string => {
     `${definition.description} ${definition.scope === "Cluster" ? "Cluster-scoped" : "Namespaced"}; short name \`${definition.shortNames.join("`, `")}\`, category \`fenceline\`.`,
     table(fieldHead, [...rows(spec ?? {}, "spec"), ...rows(status ?? {}, "status")]),
     "Validation rules, in addition to ranges and allowed values:",
-    table(["Where", "Message"], refusals({ ...schema, properties: schema.properties ?? {} }, "")),
+    table(["Where", "Message"], validationRows({ ...schema, properties: schema.properties ?? {} }, "")),
     `\`kubectl get ${definition.shortNames.join("`, `")}\` prints:`,
     table(
       ["Column", "From", "Shown", "Meaning"],
@@ -154,70 +154,70 @@ const calls: Call[] = [
     line: `POST ${base}/acquire`,
     needs: "the verb `acquire`; a retry requires the identity that started the attempt",
     request: http.acquireRequest,
-    answer: http.acquireAnswer,
+    answer: http.acquireResponse,
   },
   {
     title: "Renew",
     line: `POST ${base}/renew`,
     needs: "the identity that started the attempt",
     request: http.renewRequest,
-    answer: http.renewAnswer,
+    answer: http.renewResponse,
   },
   {
     title: "Release",
     line: `POST ${base}/release`,
     needs: "the identity that started the attempt",
     request: http.releaseRequest,
-    answer: http.releaseAnswer,
+    answer: http.releaseResponse,
   },
   {
     title: "Force release",
     line: `POST ${base}/force-release`,
     needs: "the verb `force`",
     request: http.forceReleaseRequest,
-    answer: http.forceReleaseAnswer,
+    answer: http.forceReleaseResponse,
   },
-  { title: "State", line: `GET ${base}`, needs: "the verb `get`", answer: http.stateAnswer },
+  { title: "State", line: `GET ${base}`, needs: "the verb `get`", answer: http.stateResponse },
   {
     title: "Several renewals",
     line: `POST ${http.paths.renewals}`,
     needs: "for each renewal, the identity that started the attempt",
     request: http.renewalsRequest,
-    answer: http.renewalsAnswer,
+    answer: http.renewalsResponse,
   },
   {
     title: "Begin an attempt at a task",
     line: `POST ${task}/begin`,
     needs: "the verb `acquire` on the task's resource, which the attempt holds",
     request: tasks.beginRequest,
-    answer: tasks.beginAnswer,
+    answer: tasks.beginResponse,
   },
   {
     title: "Checkpoint",
     line: `POST ${task}/checkpoint`,
     needs: "the identity that started the attempt",
     request: tasks.checkpointRequest,
-    answer: tasks.checkpointAnswer,
+    answer: tasks.checkpointResponse,
   },
   {
     title: "End an attempt",
     line: `POST ${task}/end`,
     needs: "the identity that started the attempt",
     request: tasks.endRequest,
-    answer: tasks.taskAnswer,
+    answer: tasks.taskResponse,
   },
   ...["Cancel a task", "Retry a task", "Reconcile a task"].map((title, at) => ({
     title,
     line: `POST ${task}/decide`,
     needs: "the verb `reconcile` on the task's resource",
     request: tasks.decideRequest.options[at],
-    answer: tasks.taskAnswer,
+    answer: tasks.taskResponse,
   })),
   {
     title: "State of a task",
     line: `GET ${task}`,
     needs: "the verb `get` on the task's resource",
-    answer: tasks.taskAnswer,
+    answer: tasks.taskResponse,
   },
 ];
 
@@ -246,7 +246,7 @@ export const httpApiPage = (): string =>
     ),
   ].join("\n\n");
 
-const asked = {
+const runConditions = {
   before: "with `--pre`",
   always: "always",
   worker: "with `--as`",
@@ -265,7 +265,7 @@ export const checksPage = (): string =>
         group,
         title,
         reads,
-        when === undefined ? "without `--pre`" : asked[when],
+        when === undefined ? "without `--pre`" : runConditions[when],
         [...new Set([...conditions, ...events])].map((name) => `\`${name}\``).join(", "),
       ]),
     ),

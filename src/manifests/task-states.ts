@@ -54,7 +54,7 @@ const messages: readonly [label: string, message: TaskMessage][] = [
   ["reconcile", decided({ action: "reconcile", outcome: "Failed" })],
 ];
 /** The message that restarts a finished task. */
-const anew = ["the next Job of a CronJob", begun(2n, { newRun: true })] as const;
+const restart = ["the next Job of a CronJob", begun(2n, { newRun: true })] as const;
 
 const step = (task: Task, message: TaskMessage): Task => {
   const answer = stepTask(task, message, wallTime(0n));
@@ -62,7 +62,7 @@ const step = (task: Task, message: TaskMessage): Task => {
 };
 
 /** A message sequence that reaches each state. */
-const ways: Record<TaskState, TaskMessage[]> = {
+const pathsToState: Record<TaskState, TaskMessage[]> = {
   Pending: [],
   Leased: [begun(1n)],
   Running: [begun(1n), works],
@@ -73,10 +73,10 @@ const ways: Record<TaskState, TaskMessage[]> = {
 
 /** The transitions out of a state, each labeled with its triggers. */
 const arrowsFrom = (state: TaskState): string[] => {
-  const task = ways[state].reduce(step, newTask);
+  const task = pathsToState[state].reduce(step, newTask);
   if (task.state !== state) throw new Error(`the message sequence for ${state} ends in ${task.state}`);
   const labels = new Map<TaskState, Set<string>>();
-  for (const [label, message] of hasEnded(task) ? [...messages, anew] : messages) {
+  for (const [label, message] of hasEnded(task) ? [...messages, restart] : messages) {
     const next = step(task, message).state;
     if (next !== state) labels.set(next, (labels.get(next) ?? new Set()).add(label));
   }
@@ -84,7 +84,7 @@ const arrowsFrom = (state: TaskState): string[] => {
 };
 
 /** The Mermaid diagram. Transitions shared by Leased and Running are drawn once. */
-export const taskStatesPicture = (): string => {
+export const taskStateDiagram = (): string => {
   const [leased, running] = [arrowsFrom("Leased"), arrowsFrom("Running")];
   const both = leased.filter((arrow) => running.includes(arrow));
   const inner = (state: string, arrows: string[]) =>

@@ -8,7 +8,7 @@ export type Settings = ReadonlyMap<string, string>;
 
 export type ParsedSettings = { ok: true; settings: Settings } | { ok: false; message: string };
 
-const wrong = (message: string): ParsedSettings => ({ ok: false, message });
+const parseError = (message: string): ParsedSettings => ({ ok: false, message });
 
 /** Includes JDBC's prefix and SQLAlchemy's driver suffix. */
 const schemePattern = String.raw`(?:jdbc:)?postgres(?:ql)?(?:\+\w+)?://`;
@@ -18,7 +18,7 @@ const uriLine = new RegExp(String.raw`^(?:(?:export\s+)?([\w.]+)\s*=\s*)?(["']?$
 const unquote = (text: string): string | undefined => /^(["'])([^]*?)\1\s*(?:#.*)?$/.exec(text)?.[2];
 
 /** Extracts connection strings from a file that may be in `.env` format. `DATABASE_URL` takes precedence over other names. */
-const unwrapped = (text: string): string[] => {
+const extractConnectionStrings = (text: string): string[] => {
   const lines = text
     .split(/[\r\n]+/)
     .map((line) => line.trim())
@@ -65,22 +65,22 @@ const jdbcNames = {
 };
 
 export const parseConninfo = (text: string): ParsedSettings => {
-  if (/[\0\uFFFD]/.test(text)) return wrong("invalid encoding: save the file as UTF-8");
-  const [bare = "", ...more] = unwrapped(text);
-  if (more.length > 0) return wrong("found several URLs: keep only one");
+  if (/[\0\uFFFD]/.test(text)) return parseError("invalid encoding: save the file as UTF-8");
+  const [bare = "", ...more] = extractConnectionStrings(text);
+  if (more.length > 0) return parseError("found several URLs: keep only one");
   if (/^(?:export\s+)?[A-Z_][A-Z\d_]*\s*=/.test(bare))
-    return wrong("no environment variable in it holds a postgres:// URL: set DATABASE_URL");
+    return parseError("no environment variable in it holds a postgres:// URL: set DATABASE_URL");
   if (!scheme.test(bare))
     return /^(?:[\w+:.-]*:\/\/|postgres(?:ql)?:)/i.test(bare)
-      ? wrong("it must begin with postgres://")
+      ? parseError("it must begin with postgres://")
       : parsePairs(bare);
   if (/\$\{\w+\}|\[YOUR-PASSWORD\]/.test(bare))
-    return wrong("it contains a placeholder: replace it with the value");
+    return parseError("it contains a placeholder: replace it with the value");
   try {
     return parseUri(bare.replace(scheme, ""), /^jdbc:/i.test(bare));
   } catch {
     // Thrown by decodeURIComponent.
-    return wrong("invalid percent-encoding: write a literal % as %25");
+    return parseError("invalid percent-encoding: write a literal % as %25");
   }
 };
 
@@ -103,14 +103,14 @@ const parseUri = (uri: string, isJdbc: boolean): ParsedSettings => {
   }
   const [, places = "", database = "", query = ""] = /^([^/?]*)(?:\/([^?]*))?(?:\?([^]*))?$/.exec(rest) ?? [];
   const hosts = places.split(",").map((place) => /^(?:\[([^\]]+)\]|([^:[\]]*))(?::([^:]*))?$/.exec(place));
-  if (hosts.includes(null)) return wrong("invalid host: write an IPv6 address as [::1]");
+  if (hosts.includes(null)) return parseError("invalid host: write an IPv6 address as [::1]");
   set("host", hosts.map((host) => host?.[1] ?? host?.[2] ?? "").join(","));
   set("port", hosts.map((host) => host?.[3] ?? "").join(","));
   set("dbname", database);
   for (const pair of query.split("&").filter((pair) => pair !== "")) {
     const [key = "", value, ...more] = pair.split("=");
     if (value === undefined || (more.length > 0 && !isJdbc))
-      return wrong("a parameter must be written as key=value");
+      return parseError("a parameter must be written as key=value");
     const name = decodeURIComponent(key);
     // JDBC decodes values as form data.
     if (isJdbc) settings.set(name, decodeURIComponent([value, ...more].join("=").replaceAll("+", " ")));
@@ -129,7 +129,8 @@ const parsePairs = (text: string): ParsedSettings => {
     /\s*([^\s=]+)\s*=\s*(?:'((?:[^'\\]|\\[^])*)'|((?:[^\s'\\]|\\[^])(?:[^\s\\]|\\[^])*)?)(?=\s|$)/y;
   while (pair.lastIndex < text.length) {
     const [, key, quoted, plain = ""] = pair.exec(text) ?? [];
-    if (key === undefined) return wrong("invalid syntax: use postgres://user:password@host:5432/database");
+    if (key === undefined)
+      return parseError("invalid syntax: use postgres://user:password@host:5432/database");
     settings.set(key, (quoted ?? plain).replaceAll(/\\([^])/g, "$1"));
   }
   return { ok: true, settings };

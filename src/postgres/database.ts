@@ -50,7 +50,7 @@ const maxLifetimeSeconds = 300;
 const isConnectionFault = ({ kind, sqlstate }: DatabaseError): boolean =>
   kind !== "refused" || sqlstate === "25006" || sqlstate === "55000";
 
-const tlsOf = ({ sslmode, ca, certificate }: DatabaseAddress) => {
+const buildTlsOptions = ({ sslmode, ca, certificate }: DatabaseAddress) => {
   if (sslmode === "disable") return false;
   const trusted = { ...certificate, ...(ca !== undefined && { ca }) };
   switch (sslmode) {
@@ -63,7 +63,7 @@ const tlsOf = ({ sslmode, ca, certificate }: DatabaseAddress) => {
   }
 };
 
-const rowsOf = (result: unknown): Record<string, unknown>[] => {
+const collectRows = (result: unknown): Record<string, unknown>[] => {
   // A multi-statement query returns one result per statement.
   const results = (Array.isArray(result) ? result : [result]) as QueryResult<Record<string, unknown>>[];
   return results.flatMap(({ rows }) => rows);
@@ -86,7 +86,7 @@ export const openDatabase = (
     user: address.user,
     // A function, because an empty string would make the driver consult password files and the environment.
     password: () => address.password,
-    ssl: tlsOf(address),
+    ssl: buildTlsOptions(address),
     options: address.options,
     // The driver reads omitted options from the environment.
     sslnegotiation: "postgres",
@@ -124,24 +124,24 @@ export const openDatabase = (
     keep: boolean,
   ): Promise<T> => {
     signal?.throwIfAborted();
-    const over = new AbortController();
+    const deadline = new AbortController();
     // Create the error lazily, because capturing its stack costs more than the rest of this function.
     const cancel = clock.timer(withinMs, () =>
-      over.abort(
+      deadline.abort(
         new DatabaseError(sent ? "unknown" : "unreachable", `${where}: no response within ${withinMs} ms`),
       ),
     );
-    const ended = signal === undefined ? over.signal : AbortSignal.any([over.signal, signal]);
+    const ended = signal === undefined ? deadline.signal : AbortSignal.any([deadline.signal, signal]);
     let client: PoolClient | undefined;
-    let give: () => void = ignore;
+    let releaseSlot: () => void = ignore;
     let sent = false;
-    let sound = false;
+    let isReusable = false;
     const giveUp = Promise.withResolvers<never>();
     giveUp.promise.catch(() => undefined);
     const abort = () => giveUp.reject(ended.reason);
     ended.addEventListener("abort", abort, { once: true });
     try {
-      if (!urgent) give = await ordinary.take(ended);
+      if (!urgent) releaseSlot = await ordinary.take(ended);
       const connecting = connect();
       // Close a connection that opens after the timeout.
       connecting.then(
@@ -151,20 +151,20 @@ export const openDatabase = (
       client = await Promise.race([connecting, giveUp.promise]);
       sent = true;
       const result = await Promise.race([use(client), giveUp.promise]);
-      sound = keep;
+      isReusable = keep;
       return result;
     } catch (error) {
       if (signal?.aborted && error === signal.reason) throw error;
       const known = databaseError(error, where, sent, address.password);
       if (isConnectionFault(known)) generation += 1;
       // The connection is reusable if the server responded and the transaction has ended.
-      sound = keep && !isConnectionFault(known);
+      isReusable = keep && !isConnectionFault(known);
       throw known;
     } finally {
       cancel();
       ended.removeEventListener("abort", abort);
-      client?.release(!sound);
-      give();
+      client?.release(!isReusable);
+      releaseSlot();
     }
   };
 
@@ -176,7 +176,7 @@ export const openDatabase = (
         async (client) => {
           try {
             const check = options.requireWritable ? "show transaction_read_only;" : "";
-            const all = rowsOf(
+            const all = collectRows(
               await client.query(`begin isolation level read committed; ${check}${lock} ${text}; commit`),
             );
             if (options.requireWritable && all.shift()?.["transaction_read_only"] === "on")
@@ -201,13 +201,13 @@ export const openDatabase = (
     query: (text, values) =>
       within((client) => client.query<Record<string, unknown>>(text, values), {}, true),
     session: (use, options = {}) =>
-      within((client) => use(async (text) => rowsOf(await client.query(text))), options, false),
+      within((client) => use(async (text) => collectRows(await client.query(text))), options, false),
     generation: () => generation,
     end: () => pool.end(),
   };
 };
 
-const takesWrites: Statement<{ writable: boolean }> = {
+const checkWritable: Statement<{ writable: boolean }> = {
   text: "select not pg_is_in_recovery() as writable",
   row: z.object({ writable: z.boolean() }),
 };
@@ -221,7 +221,7 @@ export const openFirst = async (
   for (const [index, address] of addresses.entries()) {
     const database = openDatabase(address, clock);
     const failure = await database
-      .run(takesWrites, { withinMs: (address.connectMs ?? connectMs) + defaultTimeoutMs })
+      .run(checkWritable, { withinMs: (address.connectMs ?? connectMs) + defaultTimeoutMs })
       .then(([row]) =>
         row?.writable
           ? undefined

@@ -77,15 +77,15 @@ const network: Record<string, string> = {
   ERR_TLS_CERT_ALTNAME_INVALID: "its certificate is for another host name",
 };
 
-const textOf = (value: unknown, name: string): string | undefined => {
+const stringProperty = (value: unknown, name: string): string | undefined => {
   if (typeof value !== "object" || value === null || !(name in value)) return undefined;
   const found: unknown = Reflect.get(value, name);
   return typeof found === "string" ? found : undefined;
 };
 
-const detailOf = (error: unknown): Record<string, unknown> => {
+const parseDetail = (error: unknown): Record<string, unknown> => {
   try {
-    const found: unknown = JSON.parse(textOf(error, "detail") ?? "{}");
+    const found: unknown = JSON.parse(stringProperty(error, "detail") ?? "{}");
     return typeof found === "object" && found !== null ? { ...found } : {};
   } catch {
     return {};
@@ -104,18 +104,18 @@ const describeServerError = (code: string, quoted: string): string => {
 /** Classifies a driver error. `sent`: the statement may have reached the server. `password` is kept out of the result. */
 export const databaseError = (error: unknown, where: string, sent: boolean, password = ""): DatabaseError => {
   if (error instanceof DatabaseError) return error;
-  const code = textOf(error, "code") ?? "";
+  const code = stringProperty(error, "code") ?? "";
   // OpenSSL's `message` wraps its `reason` in addresses and source locations.
-  const original = textOf(error, "reason") ?? textOf(error, "message") ?? "connection failed";
+  const original = stringProperty(error, "reason") ?? stringProperty(error, "message") ?? "connection failed";
   const redacted = password === "" ? original : original.replaceAll(password, "***");
   const quoted = redacted.replaceAll(/\p{Cc}+/gu, " ").slice(0, maxQuotedLength);
   const options = redacted === original && !mayQuoteData.test(code) ? { cause: error } : {};
-  if (/^[0-9A-Z]{5}$/.test(code) && textOf(error, "severity") !== undefined) {
+  if (/^[0-9A-Z]{5}$/.test(code) && stringProperty(error, "severity") !== undefined) {
     const fence = code.startsWith("FNC");
     const message = `${where}: ${fence ? original : describeServerError(code, quoted)} (SQLSTATE ${code})`;
     // A session can be terminated while it commits.
     const kind = !transient.test(code) ? "refused" : sent ? "unknown" : "unreachable";
-    return new DatabaseError(kind, message, code, fence ? detailOf(error) : {}, options);
+    return new DatabaseError(kind, message, code, fence ? parseDetail(error) : {}, options);
   }
   if (original.startsWith("SASL: ") && original.includes("client password"))
     return new DatabaseError("refused", `${where}: the server requires a password, but none was provided`);

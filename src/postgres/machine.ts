@@ -6,7 +6,7 @@ import type { Environment } from "../api/environment.ts";
 import type { ParsedSettings } from "./conninfo.ts";
 
 /** Undefined if the file is missing or unreadable. */
-export const readIfThere = (file: string): string | undefined => {
+export const readOptionalFile = (file: string): string | undefined => {
   try {
     return readFileSync(file, "utf8");
   } catch {
@@ -22,19 +22,19 @@ export const loginName = (): string => userInfo().username;
 const isWindows = path.sep === "\\";
 
 /** Default socket directories of Debian and upstream builds. */
-const socketFolders = ["/var/run/postgresql", "/tmp"];
+const socketDirectories = ["/var/run/postgresql", "/tmp"];
 
 export const localHost = (port: number): string =>
   isWindows
     ? "localhost"
-    : (socketFolders.find((folder) => existsSync(`${folder}/.s.PGSQL.${port}`)) ?? "/var/run/postgresql");
+    : (socketDirectories.find((folder) => existsSync(`${folder}/.s.PGSQL.${port}`)) ?? "/var/run/postgresql");
 
 /** Reads the `[name]` section of the connection service file. */
 export const serviceSettings = (env: Environment, name: string): ParsedSettings => {
   const { PGSERVICEFILE: own = inHome(env, ".pg_service.conf"), PGSYSCONFDIR: system } = env;
   const files = [own, ...(system === undefined ? [] : [path.join(system, "pg_service.conf")])];
   for (const file of files) {
-    const lines = (readIfThere(file) ?? "").split(/\r?\n/).map((line) => line.trim());
+    const lines = (readOptionalFile(file) ?? "").split(/\r?\n/).map((line) => line.trim());
     const start = lines.indexOf(`[${name}]`);
     if (start === -1) continue;
     const settings = new Map<string, string>();
@@ -71,8 +71,8 @@ export const storedPassword = (
   file: string,
   { host, port, database, user }: PasswordKey,
 ): string | undefined => {
-  const wanted = [socketFolders.includes(host) ? "localhost" : host, String(port), database, user];
-  for (const line of (readIfThere(file) ?? "").split(/\r?\n/)) {
+  const wanted = [socketDirectories.includes(host) ? "localhost" : host, String(port), database, user];
+  for (const line of (readOptionalFile(file) ?? "").split(/\r?\n/)) {
     const [, ...parts] = passwordLine.exec(line) ?? [];
     const password = parts.pop();
     if (password === undefined || line.startsWith("#")) continue;
@@ -83,7 +83,7 @@ export const storedPassword = (
 };
 
 /** psql ignores a password file with group or world permissions. */
-export const isOpenToOthers = (file: string): boolean => {
+export const hasGroupOrWorldAccess = (file: string): boolean => {
   const mode = statSync(file, { throwIfNoEntry: false })?.mode ?? 0;
   return !isWindows && (mode & 0o077) !== 0;
 };

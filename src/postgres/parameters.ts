@@ -13,7 +13,7 @@ interface Parameter {
 }
 
 /** Accepted and ignored, because it does not affect Fenceline. */
-const unneeded: Parameter = {};
+const ignored: Parameter = {};
 
 /** libpq keywords, plus parameters that Prisma, node-postgres, JDBC, SQLAlchemy and poolers add to URLs. */
 export const parameters: Readonly<Record<string, Parameter>> = {
@@ -38,43 +38,43 @@ export const parameters: Readonly<Record<string, Parameter>> = {
   options: { env: "PGOPTIONS", local: true },
 
   connect_timeout: { env: "PGCONNECT_TIMEOUT" },
-  application_name: unneeded,
-  fallback_application_name: unneeded,
-  client_encoding: unneeded,
-  keepalives: unneeded,
-  keepalives_idle: unneeded,
-  keepalives_interval: unneeded,
-  keepalives_count: unneeded,
-  tcp_user_timeout: unneeded,
-  load_balance_hosts: unneeded,
-  sslnegotiation: unneeded,
-  sslcompression: unneeded,
-  sslsni: unneeded,
-  krbsrvname: unneeded,
-  gsslib: unneeded,
-  gssdelegation: unneeded,
+  application_name: ignored,
+  fallback_application_name: ignored,
+  client_encoding: ignored,
+  keepalives: ignored,
+  keepalives_idle: ignored,
+  keepalives_interval: ignored,
+  keepalives_count: ignored,
+  tcp_user_timeout: ignored,
+  load_balance_hosts: ignored,
+  sslnegotiation: ignored,
+  sslcompression: ignored,
+  sslsni: ignored,
+  krbsrvname: ignored,
+  gsslib: ignored,
+  gssdelegation: ignored,
   gssencmode: { env: "PGGSSENCMODE", only: ["disable", "prefer"] },
-  pgbouncer: unneeded,
-  connection_limit: unneeded,
-  pool_timeout: unneeded,
-  socket_timeout: unneeded,
-  statement_cache_size: unneeded,
-  uselibpqcompat: unneeded,
-  schema: unneeded,
-  supa: unneeded,
-  workaround: unneeded,
-  pool_mode: unneeded,
-  prepared_statement_cache_size: unneeded,
-  async_fallback: unneeded,
-  prepareThreshold: unneeded,
-  preferQueryMode: unneeded,
-  reWriteBatchedInserts: unneeded,
-  stringtype: unneeded,
-  loginTimeout: unneeded,
-  socketTimeout: unneeded,
-  tcpKeepAlive: unneeded,
-  defaultRowFetchSize: unneeded,
-  loadBalanceHosts: unneeded,
+  pgbouncer: ignored,
+  connection_limit: ignored,
+  pool_timeout: ignored,
+  socket_timeout: ignored,
+  statement_cache_size: ignored,
+  uselibpqcompat: ignored,
+  schema: ignored,
+  supa: ignored,
+  workaround: ignored,
+  pool_mode: ignored,
+  prepared_statement_cache_size: ignored,
+  async_fallback: ignored,
+  prepareThreshold: ignored,
+  preferQueryMode: ignored,
+  reWriteBatchedInserts: ignored,
+  stringtype: ignored,
+  loginTimeout: ignored,
+  socketTimeout: ignored,
+  tcpKeepAlive: ignored,
+  defaultRowFetchSize: ignored,
+  loadBalanceHosts: ignored,
 
   hostaddr: { env: "PGHOSTADDR", only: [], instead: "write the address as host" },
   require_auth: { env: "PGREQUIREAUTH", only: [] },
@@ -103,7 +103,7 @@ const canQuote = (name: string, settings: Settings): boolean => {
 };
 
 /** Explains why settings cannot be used. Never quotes a value. */
-export const refusalOf = (settings: Settings, isTenant: boolean): string | undefined => {
+export const validateSettings = (settings: Settings, isTenant: boolean): string | undefined => {
   for (const [name, value] of settings) {
     const parameter = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
     if (parameter === undefined)

@@ -6,9 +6,9 @@ import type { Database, Session } from "./database.ts";
 import { DatabaseError, databaseError } from "./errors.ts";
 import { type Migration, migrations } from "./migrations.ts";
 import { createDdlGuard, dropDdlGuard } from "./schema/ddl-guard.ts";
-import { changedFunction, changedFunctions, restored, versionComment } from "./schema/functions.ts";
+import { changedFunction, changedFunctions, restoreFunctionSql, versionComment } from "./schema/functions.ts";
 import { administratorNeeded, roleNames } from "./schema/roles.ts";
-import { tableRights } from "./schema/table-privileges.ts";
+import { tablePrivileges } from "./schema/table-privileges.ts";
 import { gateClass } from "./schema/fragments.ts";
 import { sql } from "./sql.ts";
 import { sqlFile } from "./sql-file.ts";
@@ -40,12 +40,12 @@ const ownSchema = sqlFile("schema/ownership");
 const trial = sqlFile("schema/trial");
 const release = sqlFile("schema/release");
 /** SQLSTATE raised when the guard returns unexpected results in the self-test. */
-const trialFailed = "FNC11";
+const selfTestFailed = "FNC11";
 
 const checksumOf = ({ statements }: Pick<Migration, "statements">): string =>
   createHash("sha256").update(statements.join("\n;\n")).digest("hex");
 
-const createBook = `
+const createMigrationTable = `
 set local role fenceline_owner;
 create table if not exists fenceline.migration (
   version integer primary key,
@@ -56,7 +56,7 @@ create table if not exists fenceline.migration (
 )`;
 
 /** Records a migration in the owner-only migration table and in the schema comment, which every role can read. */
-const note = ({ version, name, breaking, ...migration }: Migration): string =>
+const recordMigration = ({ version, name, breaking, ...migration }: Migration): string =>
   sql`insert into fenceline.migration (version, name, checksum, breaking)
     values (${version}, ${name}, ${checksumOf(migration)}, ${breaking ? "true" : "false"});
   comment on schema fenceline is ${versionComment(version)}`;
@@ -65,15 +65,15 @@ const note = ({ version, name, breaking, ...migration }: Migration): string =>
 export const installation = (known: readonly Migration[] = migrations): string[] => [
   createRoles,
   ownSchema,
-  createBook,
-  ...known.flatMap((migration) => [...migration.statements, note(migration)]),
+  createMigrationTable,
+  ...known.flatMap((migration) => [...migration.statements, recordMigration(migration)]),
   trial,
   "reset role",
   createDdlGuard,
 ];
 
 /** Returns the pending migrations. @throws SchemaError if the installed schema is incompatible. */
-const missing = async (
+const findPendingMigrations = async (
   session: Session,
   where: string,
   known: readonly Migration[],
@@ -105,11 +105,11 @@ const makeRoles = async (session: Session, where: string): Promise<void> => {
 };
 
 /** Advances the ID sequence past rows of `fenceline.mark` that were imported individually. */
-const countOn = `select setval(pg_get_serial_sequence('fenceline.mark', 'id'), max(id)) from fenceline.mark
+const syncMarkSequence = `select setval(pg_get_serial_sequence('fenceline.mark', 'id'), max(id)) from fenceline.mark
   having max(id) > coalesce(pg_sequence_last_value(pg_get_serial_sequence('fenceline.mark', 'id')::regclass), 0)`;
 
 /** Runs the self-test, which leaves nothing behind. @throws SchemaError if the guard does not work on this server. */
-const tryOut = async (session: Session, where: string): Promise<void> => {
+const runSelfTest = async (session: Session, where: string): Promise<void> => {
   try {
     await session(trial);
   } catch (error) {
@@ -117,7 +117,7 @@ const tryOut = async (session: Session, where: string): Promise<void> => {
     if (kind !== "refused") throw error;
     // The self-test uses its own table, so the server's message cannot expose user data.
     const seen =
-      sqlstate === trialFailed
+      sqlstate === selfTestFailed
         ? `SQLSTATE ${String(detail["seen"])} in the self-test`
         : `SQLSTATE ${sqlstate} in the self-test: ${messageOf(error)}`;
     throw new SchemaError(`${where}: the guard does not work on this server (${seen}): nothing was changed`);
@@ -125,7 +125,7 @@ const tryOut = async (session: Session, where: string): Promise<void> => {
 };
 
 /** Recreating lost tables empty would silently make stale tokens valid again. */
-const refuseLostTables = async (
+const assertTablesExist = async (
   session: Session,
   where: string,
   made: readonly Migration[],
@@ -143,10 +143,14 @@ const refuseLostTables = async (
 };
 
 /** Migrates and repairs tables and functions, then runs the self-test. Returns the applied versions. */
-const bring = async (session: Session, where: string, known: readonly Migration[]): Promise<number[]> => {
-  const due = await missing(session, where, known);
+const applyMigrations = async (
+  session: Session,
+  where: string,
+  known: readonly Migration[],
+): Promise<number[]> => {
+  const due = await findPendingMigrations(session, where, known);
   const made = known.filter((migration) => !due.includes(migration));
-  await refuseLostTables(session, where, made);
+  await assertTablesExist(session, where, made);
   const broken = z.array(changedFunction).parse(await session(changedFunctions(known)));
   const [schema] = await session(
     "select nspowner = 'fenceline_owner'::regrole as ours from pg_namespace where nspname = 'fenceline'",
@@ -159,7 +163,7 @@ const bring = async (session: Session, where: string, known: readonly Migration[
     );
   }
   // Restore the installed version's definitions first, because the next migration builds on them.
-  for (const change of broken) await session(restored(known, change));
+  for (const change of broken) await session(restoreFunctionSql(known, change));
   const applied: number[] = [];
   for (const migration of due) {
     const [found] = await session(`select ${migration.applied} as there`);
@@ -168,10 +172,10 @@ const bring = async (session: Session, where: string, known: readonly Migration[
       for (const statement of migration.statements) await session(statement);
       applied.push(migration.version);
     }
-    await session(note(migration));
+    await session(recordMigration(migration));
   }
-  await session(`${tableRights}; ${countOn}`);
-  await tryOut(session, where);
+  await session(`${tablePrivileges}; ${syncMarkSequence}`);
+  await runSelfTest(session, where);
   return applied;
 };
 
@@ -187,8 +191,8 @@ export const migrate = (database: Database, known: readonly Migration[] = migrat
       await session(`set local lock_timeout = '30s'; select pg_advisory_xact_lock(${gateClass}, 0)`);
       await makeRoles(session, database.where);
       await session(ownSchema);
-      await session(createBook);
-      const applied = await bring(session, database.where, known);
+      await session(createMigrationTable);
+      const applied = await applyMigrations(session, database.where, known);
       await session("reset role");
       await session(createDdlGuard);
       await session("commit");

@@ -11,13 +11,13 @@ import type { DatabaseLogin } from "../api/database-login.ts";
 import { messageOf } from "../core/message.ts";
 import type { Environment } from "../api/environment.ts";
 import { parseConninfo, type ParsedSettings, type Settings } from "./conninfo.ts";
-import { parameters, refusalOf } from "./parameters.ts";
+import { parameters, validateSettings } from "./parameters.ts";
 import {
   inHome,
-  isOpenToOthers,
+  hasGroupOrWorldAccess,
   localHost,
   loginName,
-  readIfThere,
+  readOptionalFile,
   serviceSettings,
   storedPassword,
 } from "./machine.ts";
@@ -55,10 +55,10 @@ export type ParsedAddress =
     }
   | { ok: false; message: string };
 
-const wrong = (message: string) => ({ ok: false, message: `database URL: ${message}` }) as const;
+const urlError = (message: string) => ({ ok: false, message: `database URL: ${message}` }) as const;
 
 /** Fills in omitted settings with psql's precedence: connection string, service file, environment variables. */
-const completed = (written: Settings, env: Environment): ParsedSettings => {
+const applyDefaults = (written: Settings, env: Environment): ParsedSettings => {
   const settings = new Map<string, string>();
   for (const [name, { env: variable = "" }] of Object.entries(parameters)) {
     const value = env[variable];
@@ -80,7 +80,7 @@ const completed = (written: Settings, env: Environment): ParsedSettings => {
 type HostPort = Pick<DatabaseAddress, "host" | "port">;
 
 /** Requires either one port per host or a single port for all hosts. */
-const hostsOf = (settings: Settings): HostPort[] | string => {
+const parseHosts = (settings: Settings): HostPort[] | string => {
   const hosts = (settings.get("host") ?? "").split(",").map((host) => host.trim());
   const ports = (settings.get("port") ?? "").split(",").map((port) => port.trim() || "5432");
   if (ports.length > 1 && ports.length !== hosts.length) return "specify one port, or one for each host";
@@ -91,14 +91,14 @@ const hostsOf = (settings: Settings): HostPort[] | string => {
 };
 
 /** Whether the connection stays on this machine, out of reach of network eavesdroppers. */
-const isNearby = (host: string): boolean =>
+const isLocalHost = (host: string): boolean =>
   host.startsWith("/") || /^(localhost|127(\.\d+){3}|::1)$/.test(host);
 
 /** Resolves the TLS modes that the CLI tries in order, and loads their certificates. */
-const securityOf = (settings: Settings, env: Environment, ownCa: string | undefined) => {
+const resolveTls = (settings: Settings, env: Environment, ownCa: string | undefined) => {
   const file = (name: string, usual: string): string | undefined => {
     const named = settings.get(name) || undefined;
-    const text = readIfThere(named ?? inHome(env, ".postgresql", usual));
+    const text = readOptionalFile(named ?? inHome(env, ".postgresql", usual));
     if (text === undefined && named !== undefined) unread.push(name);
     return text;
   };
@@ -137,26 +137,26 @@ const controls = /\p{Cc}/u;
  * Parses a connection string. Pass the user's environment to apply the CLI rules; without it, the rules for a tenant's
  * Secret apply. Error messages never quote the string.
  */
-export const parseDatabaseUrl = (text: string, ca?: string, person?: Environment): ParsedAddress => {
+export const parseDatabaseUrl = (text: string, ca?: string, cliEnv?: Environment): ParsedAddress => {
   const written = parseConninfo(text);
-  const parsed = written.ok && person !== undefined ? completed(written.settings, person) : written;
-  if (!parsed.ok) return wrong(parsed.message);
+  const parsed = written.ok && cliEnv !== undefined ? applyDefaults(written.settings, cliEnv) : written;
+  if (!parsed.ok) return urlError(parsed.message);
   const { settings } = parsed;
-  const refused = refusalOf(settings, person === undefined);
-  if (refused !== undefined) return wrong(refused);
-  const places = hostsOf(settings);
-  if (typeof places === "string") return wrong(places);
+  const refused = validateSettings(settings, cliEnv === undefined);
+  if (refused !== undefined) return urlError(refused);
+  const places = parseHosts(settings);
+  if (typeof places === "string") return urlError(places);
   const [user = "", database = "", password = ""] = ["user", "dbname", "password"].map((name) =>
     settings.get(name),
   );
-  if (user === "") return wrong("the user is missing");
-  if (database === "" || database.includes("/")) return wrong("specify exactly one database");
+  if (user === "") return urlError("the user is missing");
+  if (database === "" || database.includes("/")) return urlError("specify exactly one database");
   if ([user, database, password, ...places.map(({ host }) => host)].some((part) => controls.test(part)))
-    return wrong("it contains control characters");
+    return urlError("it contains control characters");
   const login = { user, database, password };
-  return person === undefined
-    ? ofTenant(settings, places, login, ca)
-    : ofPerson(settings, places, login, ca, person);
+  return cliEnv === undefined
+    ? resolveSecretAddress(settings, places, login, ca)
+    : resolveCliAddresses(settings, places, login, ca, cliEnv);
 };
 
 /** Parses the credentials of the controller or gateway, under the rules for a Secret. */
@@ -174,33 +174,33 @@ export const parseLogin = ({ url, ca, certificate }: DatabaseLogin): ParsedAddre
 
 type LoginSettings = Pick<DatabaseAddress, "user" | "database" | "password">;
 
-const ofTenant = (
+const resolveSecretAddress = (
   settings: Settings,
   [place, ...more]: readonly HostPort[],
   login: LoginSettings,
   ca: string | undefined,
 ): ParsedAddress => {
-  if (place === undefined || place.host === "") return wrong("the host is missing");
+  if (place === undefined || place.host === "") return urlError("the host is missing");
   // A path would select a Unix socket on the controller's machine.
-  if (more.length > 0 || place.host.includes("/")) return wrong("the host must be one name or address");
+  if (more.length > 0 || place.host.includes("/")) return urlError("the host must be one name or address");
   const mode = settings.get("sslmode") || "verify-full";
-  if (!isSslMode(mode)) return wrong(`sslmode must be one of ${sslModes.join(", ")}`);
+  if (!isSslMode(mode)) return urlError(`sslmode must be one of ${sslModes.join(", ")}`);
   const address = { ...place, ...login, sslmode: strict(mode, settings, ca), ca };
   return { ok: true, address, others: [], notes: [] };
 };
 
-const ofPerson = (
+const resolveCliAddresses = (
   settings: Settings,
   places: readonly HostPort[],
   login: LoginSettings,
   ownCa: string | undefined,
   env: Environment,
 ): ParsedAddress => {
-  const security = securityOf(settings, env, ownCa);
-  if (typeof security === "string") return wrong(security);
+  const security = resolveTls(settings, env, ownCa);
+  if (typeof security === "string") return urlError(security);
   const { modes, ...files } = security;
   const passwords = settings.get("passfile") || inHome(env, ".pgpass");
-  const isOpen = login.password === "" && isOpenToOthers(passwords);
+  const isOpen = login.password === "" && hasGroupOrWorldAccess(passwords);
   const timeout = Number(settings.get("connect_timeout") ?? "");
   const [address, ...others] = places.flatMap(({ host: named, port }) => {
     const host = named || localHost(port);
@@ -217,7 +217,7 @@ const ofPerson = (
     };
     return (host.startsWith("/") ? (["disable"] as const) : modes).map((sslmode) => ({ ...common, sslmode }));
   });
-  if (address === undefined) return wrong("the host is missing");
+  if (address === undefined) return urlError("the host is missing");
   const notes = [
     ...(isOpen
       ? [`${passwords} was ignored because it has group or world access: run chmod 600 ${passwords}`]
@@ -225,7 +225,7 @@ const ofPerson = (
     ...(settings.has("schema")
       ? ["the schema parameter in the URL is ignored: use --table schema.table"]
       : []),
-    ...(settings.has("sslmode") || modes.length === 1 || isNearby(address.host)
+    ...(settings.has("sslmode") || modes.length === 1 || isLocalHost(address.host)
       ? []
       : [`${address.host} is not authenticated by TLS: add sslmode=verify-full to the URL`]),
   ];

@@ -53,10 +53,10 @@ export const machineTime: MachineTime = {
 };
 
 /** Suspension threshold: above the 10 ms resolution of uptime, and below any suspension that affects a lease. */
-const smallestGapMs = 100;
+const minSuspensionMs = 100;
 
 /** Node fires a timer immediately if its delay exceeds this. */
-const longestTimerMs = 2 ** 31 - 1;
+const maxTimerMs = 2 ** 31 - 1;
 
 /**
  * A clock that starts at 0, follows the source that has advanced further, and never decreases. `running` alone would
@@ -72,7 +72,7 @@ export const makeMonotonic = (machine: MachineTime): (() => MonoTime) => {
     const boot = machine.boot();
     if (boot !== undefined && bootStart !== undefined) {
       const gap = boot - bootStart - running;
-      if (gap > suspended + smallestGapMs) suspended = gap;
+      if (gap > suspended + minSuspensionMs) suspended = gap;
     }
     last = Math.max(last, running + suspended);
     return monoTime(last);
@@ -80,7 +80,7 @@ export const makeMonotonic = (machine: MachineTime): (() => MonoTime) => {
 };
 
 const timer = (ms: number, fire: () => void): (() => void) => {
-  const handle = setTimeout(fire, Math.min(Math.max(0, ms), longestTimerMs));
+  const handle = setTimeout(fire, Math.min(Math.max(0, ms), maxTimerMs));
   return () => clearTimeout(handle);
 };
 

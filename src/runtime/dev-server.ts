@@ -19,14 +19,14 @@ export interface DevServer {
 }
 
 /** `FENCELINE_DEV`, or `.fenceline/dev` in the home directory. Undefined if neither is available. */
-export const devFolder = (env: Environment): string | undefined => {
+export const devDirectory = (env: Environment): string | undefined => {
   if (env["FENCELINE_DEV"]) return path.resolve(env["FENCELINE_DEV"]);
   const home = env["HOME"] ?? env["USERPROFILE"];
   return home ? path.join(home, ".fenceline/dev") : undefined;
 };
 
 /** The discovery file that `fenceline dev` writes while it is running. */
-export const devFile = (folder: string): string => path.join(folder, "dev.json");
+export const devFile = (directory: string): string => path.join(directory, "dev.json");
 
 export const isAlive = (pid: number): boolean => {
   try {
@@ -39,10 +39,10 @@ export const isAlive = (pid: number): boolean => {
 
 /** Returns the running `fenceline dev`, if any. Ignores a file left by a killed process. */
 export const findDev = (env: Environment = process.env): DevServer | undefined => {
-  const folder = devFolder(env);
-  if (folder === undefined) return undefined;
+  const directory = devDirectory(env);
+  if (directory === undefined) return undefined;
   try {
-    const found = JSON.parse(fs.readFileSync(devFile(folder), "utf8")) as DevServer;
+    const found = JSON.parse(fs.readFileSync(devFile(directory), "utf8")) as DevServer;
     return isAlive(found.pid) ? found : undefined;
   } catch {
     return undefined;

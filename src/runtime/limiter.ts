@@ -6,10 +6,10 @@ export interface Limiter {
   size(): number;
 }
 
-export const makeLimiter = (most: number): Limiter => {
+export const makeLimiter = (maxConcurrent: number): Limiter => {
   let taken = 0;
   const waiting: (() => void)[] = [];
-  const give = () => {
+  const releaseSlot = () => {
     const next = waiting.shift();
     if (next === undefined) taken -= 1;
     else next();
@@ -18,7 +18,7 @@ export const makeLimiter = (most: number): Limiter => {
     size: () => taken + waiting.length,
     async take(signal) {
       signal?.throwIfAborted();
-      if (taken < most) taken += 1;
+      if (taken < maxConcurrent) taken += 1;
       else
         await new Promise<void>((resolve, reject) => {
           const turn = () => {
@@ -34,7 +34,7 @@ export const makeLimiter = (most: number): Limiter => {
         });
       let held = true;
       return () => {
-        if (held) give();
+        if (held) releaseSlot();
         held = false;
       };
     },
@@ -42,12 +42,12 @@ export const makeLimiter = (most: number): Limiter => {
 };
 
 /** One {@link Limiter} per key, removed when it becomes idle. */
-export const makeLimiters = (most: number) => {
+export const makeLimiters = (maxConcurrent: number) => {
   const limiters = new Map<string, Limiter>();
   return {
     size: (key: string): number => limiters.get(key)?.size() ?? 0,
     async run<T>(key: string, run: () => Promise<T>): Promise<T> {
-      const limiter = limiters.get(key) ?? makeLimiter(most);
+      const limiter = limiters.get(key) ?? makeLimiter(maxConcurrent);
       limiters.set(key, limiter);
       const release = await limiter.take();
       try {

@@ -99,7 +99,7 @@ export interface MetricsOptions {
 }
 
 /** The resource's conditions with status False. */
-const unmetOf = ({ status }: Pick<FencedResource, "status">) =>
+const falseConditions = ({ status }: Pick<FencedResource, "status">) =>
   (status?.conditions ?? [])
     .filter(({ type, status }) => status === "False" && conditionTypes.some((own) => own === type))
     .map(({ type, reason }) => ({ type, reason }));
@@ -215,7 +215,7 @@ export const makeMetrics = ({ perResource, resources = () => [], unserved = () =
       registers: to,
       collect() {
         this.reset();
-        for (const condition of resources().flatMap(unmetOf)) this.inc(condition);
+        for (const condition of resources().flatMap(falseConditions)) this.inc(condition);
       },
     }),
     unservedResources: new Gauge({

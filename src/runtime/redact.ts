@@ -34,7 +34,7 @@ const secretText: readonly [RegExp, string][] = [
   ],
 ];
 
-const longestText = 2048;
+const maxTextLength = 2048;
 
 const withoutSecrets = (text: string): string =>
   secretText.reduce((now, [pattern, instead]) => now.replace(pattern, instead), text);
@@ -42,7 +42,7 @@ const withoutSecrets = (text: string): string =>
 /** Redacts secrets and truncates long text. */
 export const cleanText = (text: string): string => {
   const whole = withoutSecrets(text);
-  return whole.length > longestText ? `${whole.slice(0, longestText)}…` : whole;
+  return whole.length > maxTextLength ? `${whole.slice(0, maxTextLength)}…` : whole;
 };
 
 const cleanError = (error: Error): Record<string, string> => ({

@@ -16,7 +16,7 @@ import { ledgerConnections } from "../ledger/postgres.ts";
 import { type Ledger, OutcomeUnknown } from "../ledger/port.ts";
 import { makeSharingLedger } from "../ledger/sharing.ts";
 import { messageOf } from "../core/message.ts";
-import { machineAuthorities } from "../runtime/tls/authorities.ts";
+import { systemCaCertificates } from "../runtime/tls/authorities.ts";
 import { certificateFiles } from "../runtime/tls/certificate.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { type HttpApp, type HttpsApp, listen, makeApiServer, makeOpsServer } from "../runtime/http/server.ts";
@@ -59,7 +59,7 @@ const authorizeBy =
   };
 
 /** Timeouts of the shutdown steps. In-flight requests get most of the pod's termination grace period. */
-const bounds = { drainMs: 22_000, serversMs: 3_000, restMs: 2_000 };
+const shutdownTimeouts = { drainMs: 22_000, serversMs: 3_000, restMs: 2_000 };
 /** Keep serving for this long during shutdown, while the replica's unready state propagates. */
 const lastRequestsMs = 3_000;
 /** Added to the upstream timeout, so that the caller's connection stays open for the result. */
@@ -96,7 +96,7 @@ const watchResources = ({ config, ...deps }: GatewayBase) =>
 type Resources = ReturnType<typeof watchResources>;
 
 /** Retry interval until the first successful ledger query. */
-const reachAgainMs = 5_000;
+const ledgerRetryMs = 5_000;
 
 /** A readiness check that fails until the first successful ledger query. Later outages are treated as transient. */
 const watchLedger = (
@@ -112,10 +112,10 @@ const watchLedger = (
         await ledger.read({ resource: "", name: "", id: "" });
         fault = undefined;
       } catch (error) {
-        const said = messageOf(error instanceof OutcomeUnknown ? error.cause : error);
-        if (said !== fault) log.error({ error: said }, "ledger readiness check failed");
-        fault = said;
-        await clock.sleep(reachAgainMs, ended).catch(() => undefined);
+        const errorMessage = messageOf(error instanceof OutcomeUnknown ? error.cause : error);
+        if (errorMessage !== fault) log.error({ error: errorMessage }, "ledger readiness check failed");
+        fault = errorMessage;
+        await clock.sleep(ledgerRetryMs, ended).catch(() => undefined);
       }
   };
   void reach();
@@ -127,7 +127,7 @@ const makeOps = (
   deps: GatewayBase,
   { registry }: GatewayMetrics,
   resources: Resources,
-  isEnding: () => boolean,
+  isStopping: () => boolean,
   ledgerFault: () => string | undefined,
 ): HttpApp =>
   makeOpsServer({
@@ -136,7 +136,7 @@ const makeOps = (
       metrics: deps.processMetrics ? [registry, deps.processMetrics] : [registry],
       live: [],
       ready: [
-        { name: "running", fault: () => (isEnding() ? "shutting down" : undefined) },
+        { name: "running", fault: () => (isStopping() ? "shutting down" : undefined) },
         {
           name: "fencedresources",
           fault: () => (resources.healthy() ? undefined : "watch not synced: API server unreachable"),
@@ -162,7 +162,7 @@ const openGateway = async (
   const ownCa = upstreamCaFile === undefined ? [] : [await readFile(upstreamCaFile, "utf8")];
   const upstreams = makeUpstreams({
     answerMs: config.answerSeconds * 1000,
-    ca: [...machineAuthorities(), ...ownCa],
+    ca: [...systemCaCertificates(), ...ownCa],
   });
   const gateway = addGateway(api, {
     ...base,
@@ -191,12 +191,12 @@ export const serveGateway = async (
   const base: GatewayBase = { ...environment, config, log };
   const metrics = makeGatewayMetrics();
   const lifecycle = makeLifecycle({ clock, log, process });
-  const isEnding = () => lifecycle.stopping.aborted;
+  const isStopping = () => lifecycle.stopping.aborted;
   const resources = watchResources(base);
   const api = await makeApi(base);
   // Close keep-alive connections during shutdown, so that callers move to another replica.
   api.addHook("onRequest", (_request, { raw }, done) => {
-    if (isEnding()) raw.setHeader("connection", "close");
+    if (isStopping()) raw.setHeader("connection", "close");
     done();
   });
   const gateway = await openGateway(api, base, metrics, resources);
@@ -204,20 +204,20 @@ export const serveGateway = async (
     base,
     metrics,
     resources,
-    isEnding,
+    isStopping,
     watchLedger(gateway.ledger, base, lifecycle.stopping),
   );
 
   const watches = new AbortController();
   const running = resources.start(watches.signal);
-  lifecycle.onStop("effects", bounds.drainMs, async (signal) => {
+  lifecycle.onStop("effects", shutdownTimeouts.drainMs, async (signal) => {
     await clock.sleep(lastRequestsMs, signal);
     await gateway.settled();
   });
-  lifecycle.onStop("servers", bounds.serversMs, async () => {
+  lifecycle.onStop("servers", shutdownTimeouts.serversMs, async () => {
     await Promise.all([api.close(), ops.close()]);
   });
-  lifecycle.onStop("connections", bounds.restMs, async () => {
+  lifecycle.onStop("connections", shutdownTimeouts.restMs, async () => {
     watches.abort(new Error("the process is shutting down"));
     await running;
     await gateway.close();

@@ -84,7 +84,13 @@ interface Base extends WatchDeps {
 }
 
 /** Timeouts of the shutdown steps. The pod's termination grace period is 30 s. */
-const bounds = { drainMs: 6_000, leadershipMs: 5_000, eventsMs: 2_000, waitersMs: 2_000, serversMs: 5_000 };
+const shutdownTimeouts = {
+  drainMs: 6_000,
+  leadershipMs: 5_000,
+  eventsMs: 2_000,
+  waitersMs: 2_000,
+  serversMs: 5_000,
+};
 
 /** Keep serving renewals for this long during shutdown, so that holders can move to another replica. */
 const lastRenewalsMs = 5_000;
@@ -111,7 +117,7 @@ const makeStores = ({ config, client, clock, random }: Base, issuer: string) => 
 /** Coordinator and controller, over the same watches, stores and boundaries. */
 const makeParts = (
   base: Base,
-  { issuer, replica, certificates }: Place,
+  { issuer, replica, certificates }: ReplicaContext,
   local: ServeEnvironment["local"],
 ) => {
   const { config, client, clock } = base;
@@ -175,7 +181,7 @@ const makeParts = (
 type Parts = ReturnType<typeof makeParts>;
 
 /** Identifies this replica and its cluster. */
-interface Place {
+interface ReplicaContext {
   issuer: string;
   replica: string;
   certificates: Certificates;
@@ -222,7 +228,7 @@ const addApi = (
 const makeOps = (
   { clock, random, log, metrics }: Base,
   watches: Watches,
-  isEnding: () => boolean,
+  isStopping: () => boolean,
   processMetrics: Registry | undefined,
 ) =>
   makeOpsServer({
@@ -233,7 +239,7 @@ const makeOps = (
       metrics: processMetrics ? [metrics.registry, processMetrics] : [metrics.registry],
       live: [],
       ready: [
-        { name: "running", fault: () => (isEnding() ? "shutting down" : undefined) },
+        { name: "running", fault: () => (isStopping() ? "shutting down" : undefined) },
         syncCheck("fencedresources", watches.resources),
         syncCheck("leases", watches.leases),
         syncCheck("fencedsequences", watches.sequences),
@@ -245,7 +251,7 @@ const makeOps = (
 const campaign = (
   base: Base,
   { controller, shared, cache, tasks, taskResources, watches, stores, events }: Parts,
-  { replica, certificates }: Place,
+  { replica, certificates }: ReplicaContext,
 ): (() => Promise<void>) => {
   const { config, random } = base;
   const { watchNamespaces: namespaces } = config;
@@ -292,7 +298,7 @@ const startWatches = (watches: Watches) => {
   };
 };
 
-interface LastSteps {
+interface ShutdownHooks {
   lastRenewals: (signal: AbortSignal) => Promise<void> | undefined;
   resign: () => Promise<void>;
   closeServers: () => Promise<unknown>;
@@ -300,31 +306,31 @@ interface LastSteps {
 }
 
 /** Shutdown order: stop granting, resign leadership, flush events and waiter reports, close connections. */
-const endInOrder = (
+const registerShutdown = (
   lifecycle: Lifecycle,
   { coordinator, events, waiters }: Parts,
-  { lastRenewals, resign, closeServers, closeConnections }: LastSteps,
+  { lastRenewals, resign, closeServers, closeConnections }: ShutdownHooks,
 ): void => {
-  lifecycle.onStop("drain", bounds.drainMs, async (signal) => {
+  lifecycle.onStop("drain", shutdownTimeouts.drainMs, async (signal) => {
     coordinator.drain();
     await lastRenewals(signal)?.catch(() => {});
   });
-  lifecycle.onStop("leadership", bounds.leadershipMs, resign);
-  lifecycle.onStop("events", bounds.eventsMs, (signal) => events.flush(signal));
-  lifecycle.onStop("waiters", bounds.waitersMs, (signal) => waiters.clear(signal));
-  lifecycle.onStop("servers", bounds.serversMs, async () => void (await closeServers()));
-  lifecycle.onStop("watches", bounds.serversMs, closeConnections);
+  lifecycle.onStop("leadership", shutdownTimeouts.leadershipMs, resign);
+  lifecycle.onStop("events", shutdownTimeouts.eventsMs, (signal) => events.flush(signal));
+  lifecycle.onStop("waiters", shutdownTimeouts.waitersMs, (signal) => waiters.clear(signal));
+  lifecycle.onStop("servers", shutdownTimeouts.serversMs, async () => void (await closeServers()));
+  lifecycle.onStop("watches", shutdownTimeouts.serversMs, closeConnections);
 };
 
 /** Starts the server, which runs until stopped. Throws a one-line error if startup fails. */
 export const serve = async (config: ControllerConfig, environment: ServeEnvironment): Promise<Serving> => {
   const { clock, random, local } = environment;
   const log = makeLogger({ level: config.logLevel });
-  const unservedOf = makeUnservedCount(clock);
+  const countUnserved = makeUnservedCount(clock);
   const metrics = makeMetrics({
     perResource: config.metricsPerResource,
     resources: () => parts.watches.resources.list(),
-    unserved: () => unservedOf(parts.watches.resources.list()),
+    unserved: () => countUnserved(parts.watches.resources.list()),
   });
   const transport = environment.connect(({ verb, resource, code }) =>
     metrics.kubeRequestsTotal.inc({ verb, resource, code }),
@@ -351,12 +357,12 @@ export const serve = async (config: ControllerConfig, environment: ServeEnvironm
   };
   const lifecycle = makeLifecycle({ clock, log, process: environment.process });
   const parts = makeParts(base, place, local);
-  const isEnding = () => lifecycle.stopping.aborted;
+  const isStopping = () => lifecycle.stopping.aborted;
   local?.extend(api);
   addApi(api, base, parts, lifecycle.stopping);
-  const ops = makeOps(base, parts.watches, isEnding, environment.processMetrics);
+  const ops = makeOps(base, parts.watches, isStopping, environment.processMetrics);
   const watching = startWatches(parts.watches);
-  endInOrder(lifecycle, parts, {
+  registerShutdown(lifecycle, parts, {
     // `fenceline dev` has no other replica for holders to move to.
     lastRenewals: (signal) => (local === undefined ? clock.sleep(lastRenewalsMs, signal) : local.settled()),
     resign: campaign(base, parts, place),

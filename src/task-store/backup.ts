@@ -1,6 +1,6 @@
 /** The part of a task's state that survives an object-level backup and restore. */
 import { z } from "zod";
-import { checkpointMaxBytes } from "../api/agent-config.ts";
+import { maxCheckpointBytes } from "../api/agent-config.ts";
 import { formatBackupState, readBackupState } from "../api/backup.ts";
 import type { FencedTask } from "../api/fenced-task.ts";
 import { tokenCodec } from "../api/text.ts";
@@ -14,7 +14,7 @@ const savedTask = z.object({
     .object({ state: z.enum(["Succeeded", "Failed"]), reason: z.string().regex(/^[A-Z]\w{0,63}$/) })
     .optional(),
   attemptsStarted: z.int32().min(0),
-  checkpoint: z.object({ sequence: z.int().min(0), value: z.string().max(checkpointMaxBytes) }).optional(),
+  checkpoint: z.object({ sequence: z.int().min(0), value: z.string().max(maxCheckpointBytes) }).optional(),
   tokens: z.array(tokenCodec),
 });
 

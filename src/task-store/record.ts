@@ -1,5 +1,5 @@
 /** Converts between a FencedTask's status and the task model in src/core. */
-import { codeOfCondition, splitCode, withCode } from "../api/checks.ts";
+import { findConditionCode, splitCode, withCode } from "../api/checks.ts";
 import type { Condition } from "../api/crd.ts";
 import type { FencedTaskStatus } from "../api/fenced-task.ts";
 import type { taskConditionTypes } from "../api/names.ts";
@@ -9,7 +9,7 @@ import type { WallTime } from "../core/time.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { formatMicroTime, parseTime } from "../runtime/microtime.ts";
 
-const tokenOf = (text: string): Token => {
+const requireToken = (text: string): Token => {
   const token = parseToken(text);
   if (token === undefined) throw new Error(`invalid token in the task status: ${text}`);
   return token;
@@ -24,7 +24,7 @@ const readAttempt = (from: FencedTaskStatus["attempts"][number]): TaskAttempt =>
   held:
     from.ownerId === undefined || from.token === undefined
       ? undefined
-      : { owner: from.ownerId as HolderId, name: from.ownerName, token: tokenOf(from.token) },
+      : { owner: from.ownerId as HolderId, name: from.ownerName, token: requireToken(from.token) },
   end:
     from.end === undefined || from.outcome === undefined
       ? undefined
@@ -47,24 +47,24 @@ export const readTask = (status: FencedTaskStatus | undefined): Task => {
     state,
     reason,
     refusal: refused && splitCode(refused.message).message,
-    generation: tokenOf(status.generation),
+    generation: requireToken(status.generation),
     leaseEnds: status.leaseExpiresAt === undefined ? undefined : parseTime(status.leaseExpiresAt),
-    begunAfter: tokenOf(status.begunAfter),
+    begunAfter: requireToken(status.begunAfter),
     failures,
     attemptsWithoutProgress: status.attemptsWithoutProgress ?? 0,
-    effectTokens: (status.effectTokens ?? []).map(tokenOf),
+    effectTokens: (status.effectTokens ?? []).map(requireToken),
     attemptsStarted,
     attempts: status.attempts.map(readAttempt),
     checkpoint: checkpoint && {
       sequence: Number(checkpoint.sequence),
       value: checkpoint.value,
-      token: tokenOf(checkpoint.token),
+      token: requireToken(checkpoint.token),
     },
     refusals,
     decision: decision && {
       ...decision,
       time: parseTime(decision.time),
-      generation: tokenOf(decision.generation),
+      generation: requireToken(decision.generation),
     },
   };
 };
@@ -92,7 +92,7 @@ const messages: Record<(typeof taskConditionTypes)[number], string> = {
   Complete: "the task completed under the latest token",
   Failed: "the task failed and will not be retried automatically: run fenceline tasks retry",
   NeedsReconciliation: withCode(
-    codeOfCondition("NeedsReconciliation"),
+    findConditionCode("NeedsReconciliation"),
     "the outcome of some of the task's work is unknown: verify it, then record it with fenceline effects reconcile or fenceline tasks reconcile",
   ),
 };
@@ -106,16 +106,16 @@ const isTrue = (type: (typeof taskConditionTypes)[number]): TaskCondition => ({
 });
 
 /** An absent condition means `False`. An explicit `False` is written only to report why the task is blocked. */
-const conditionOf = ({ state, refusal }: Task): TaskCondition | undefined => {
+const buildCondition = ({ state, refusal }: Task): TaskCondition | undefined => {
   if (state === "Succeeded") return isTrue("Complete");
   if (state === "Failed" || state === "NeedsReconciliation") return isTrue(state);
   return refusal === undefined
     ? undefined
-    : { type: "Complete", status: "False", message: withCode(codeOfCondition("Complete"), refusal) };
+    : { type: "Complete", status: "False", message: withCode(findConditionCode("Complete"), refusal) };
 };
 
 const writeConditions = (task: Task, before: readonly Condition[] = [], now: WallTime): Condition[] => {
-  const condition = conditionOf(task);
+  const condition = buildCondition(task);
   if (condition === undefined) return [];
   const same = before.find((each) => each.type === condition.type && each.reason === task.reason);
   return [

@@ -1,11 +1,16 @@
 import { expect, test } from "vitest";
-import { answered, answerLost, notConnected, requestLost } from "../../test/harness/in-memory/faults.ts";
+import {
+  respondWithStatus,
+  responseLost,
+  notConnected,
+  requestLost,
+} from "../../test/harness/in-memory/faults.ts";
 import { makeWorld } from "../../test/harness/in-memory/world.ts";
 import type { HolderId } from "../core/lease.ts";
 import type { TaskMessage } from "../core/task.ts";
 import type { Token } from "../core/token.ts";
 import { makeKubeClient } from "../kube/client.ts";
-import type { Happening } from "../kube/events.ts";
+import type { KubeEventInput } from "../kube/events.ts";
 import { fencedTaskKind } from "../kube/kinds.ts";
 import { silentLogger } from "../runtime/logger.ts";
 import { makeMetrics, type Metrics } from "../runtime/metrics.ts";
@@ -42,7 +47,7 @@ const retry: TaskMessage = {
 const start = async () => {
   const { api, clock } = await makeWorld();
   const client = makeKubeClient(api.transport({ name: "coordinator" }));
-  const events: Happening[] = [];
+  const events: KubeEventInput[] = [];
   const metrics = makeMetrics({ perResource: false });
   /** The token under which each side effect was completed. */
   const effects: bigint[] = [];
@@ -75,7 +80,7 @@ const start = async () => {
 };
 
 /** Returns a histogram's count and sum. */
-const seen = async (histogram: Metrics["taskRecovery"]) => {
+const readHistogram = async (histogram: Metrics["taskRecovery"]) => {
   const { values } = await histogram.get();
   const valueOf = (part: string) => values.find(({ metricName }) => metricName?.endsWith(part))?.value;
   return [valueOf("_count"), valueOf("_sum")];
@@ -126,25 +131,25 @@ test("measures the recovery time from a moved attempt to the next attempt", asyn
   await clock.advance(40_000);
   await tasks.send(ref, begun(2n));
   await tasks.send(ref, begun(3n));
-  expect(await seen(metrics.taskRecovery)).toEqual([1, 40]);
+  expect(await readHistogram(metrics.taskRecovery)).toEqual([1, 40]);
 });
 
 test("counts the side effects of all attempts in the current run", async () => {
   const { effects, tasks, metrics } = await start();
   effects.push(1n, 2n);
   for (const token of [1n, 2n]) await tasks.send(ref, begun(token));
-  expect(await seen(metrics.taskEffects)).toEqual([0, 0]);
+  expect(await readHistogram(metrics.taskEffects)).toEqual([0, 0]);
   await tasks.send(ref, ended(2n, "Failed"));
-  await expect.poll(() => seen(metrics.taskEffects)).toEqual([1, 2]);
+  await expect.poll(() => readHistogram(metrics.taskEffects)).toEqual([1, 2]);
   await tasks.send(ref, retry);
   effects.push(3n);
   await tasks.send(ref, begun(3n));
   await tasks.send(ref, ended(3n, "Succeeded"));
-  await expect.poll(() => seen(metrics.taskEffects)).toEqual([2, 3]);
+  await expect.poll(() => readHistogram(metrics.taskEffects)).toEqual([2, 3]);
   // An external Job starts a new run.
   await tasks.send(ref, { ...begun(4n), newRun: true } as TaskMessage);
   await tasks.send(ref, ended(4n, "Succeeded"));
-  await expect.poll(() => seen(metrics.taskEffects)).toEqual([3, 3]);
+  await expect.poll(() => readHistogram(metrics.taskEffects)).toEqual([3, 3]);
 });
 
 test("a cleanup based on a stale read does not overwrite a success", async () => {
@@ -169,7 +174,7 @@ test("a cleanup based on a stale read does not overwrite a success", async () =>
 });
 
 test.each([
-  ["applied without a response", answerLost],
+  ["applied without a response", responseLost],
   ["lost in transit", requestLost],
 ])("a write that is %s takes effect once and emits one event", async (_, fault) => {
   const { api, tasks, status, told } = await start();
@@ -191,7 +196,7 @@ test("returns write failures without emitting events", async () => {
   const { api, client, tasks, told } = await start();
   api.fault(put, notConnected);
   expect(await tasks.send(ref, begun(1n))).toMatchObject({ outcome: "unavailable" });
-  api.fault(put, answered("Conflict"), 10);
+  api.fault(put, respondWithStatus("Conflict"), 10);
   expect(await tasks.send(ref, begun(1n))).toMatchObject({ outcome: "unavailable" });
   await client.remove(fencedTaskKind, ref, {});
   expect(await tasks.send(ref, begun(1n))).toEqual({ outcome: "absent" });

@@ -45,7 +45,7 @@ export interface TasksDeps {
 }
 
 /** Limits retries after conflicts and lost responses. */
-const mostTries = 10;
+const maxTries = 10;
 
 /** If this change starts an attempt after a moved one, returns when the moved attempt ended. */
 const lostAt = (before: Task, after: Task): WallTime | undefined => {
@@ -92,7 +92,7 @@ export const makeTasks = ({ client, clock, events, metrics, resources, log }: Ta
       let why = "";
       /** Written, perhaps: the answer was lost. */
       let tried: { status: FencedTaskStatus; answer: (object: FencedTask) => TaskAnswer } | undefined;
-      for (let tries = 0; tries < mostTries; tries += 1) {
+      for (let tries = 0; tries < maxTries; tries += 1) {
         const read = await client.get(fencedTaskKind, ref, signal);
         if (read.outcome === "absent") return read;
         const { object } = read;
@@ -128,7 +128,7 @@ export const makeTasks = ({ client, clock, events, metrics, resources, log }: Ta
             return { outcome: "unavailable", message: written.message };
         }
       }
-      return { outcome: "unavailable", message: `the status update failed after ${mostTries} tries: ${why}` };
+      return { outcome: "unavailable", message: `the status update failed after ${maxTries} tries: ${why}` };
     },
   };
 };

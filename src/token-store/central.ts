@@ -48,7 +48,7 @@ export interface Central extends Pick<Database, "run" | "query" | "generation"> 
   end(): Promise<void>;
 }
 
-const readEveryMs = 60_000;
+const reloadIntervalMs = 60_000;
 
 interface Opened {
   ok: true;
@@ -76,7 +76,7 @@ export const makeCentral = (
 
   const reach = async (): Promise<Database> => {
     const now = clock.mono();
-    if (open !== undefined && readAt !== undefined && elapsed(readAt, now) < readEveryMs)
+    if (open !== undefined && readAt !== undefined && elapsed(readAt, now) < reloadIntervalMs)
       return open.database;
     const login = await read();
     readAt = now;

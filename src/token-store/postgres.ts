@@ -6,7 +6,7 @@ import type { Statement } from "../postgres/sql.ts";
 import { reserve, type SequenceRow, sequenceOpen, sequenceState } from "../postgres/statements/sequence.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import type { Reservation, ResourceKey, SequenceState, SequenceStore } from "./port.ts";
-import { refusalOf } from "./refusal.ts";
+import { toFailedReservation } from "./refusal.ts";
 
 export interface PostgresStoreDeps {
   database: Pick<Database, "run">;
@@ -17,22 +17,25 @@ export interface PostgresStoreDeps {
 }
 
 /** Maximum tries after conflicts or lost responses. An unconfirmed reservation only leaves a gap. */
-const rounds = 6;
-const partMs = 50;
+const maxRounds = 6;
+const maxJitterMs = 50;
 /** After a failover, a statement sent to the old primary delays grants for this long. */
 const timeoutMs = 5_000;
 
-const tokenOf = (text: string): Token => parseToken(text) ?? noToken;
+const toToken = (text: string): Token => parseToken(text) ?? noToken;
 
-const stateOf = (row: SequenceRow | undefined): SequenceState => {
+const toSequenceState = (row: SequenceRow | undefined): SequenceState => {
   if (row === undefined) return { state: "missing" };
   const { issuer, sealed } = row;
-  const ceiling = tokenOf(row.ceiling);
+  const ceiling = toToken(row.ceiling);
   if (row.copied) return { state: "copied", ceiling, issuer };
-  return { state: "open", base: tokenOf(row.base), ceiling, sealed, issuer };
+  return { state: "open", base: toToken(row.base), ceiling, sealed, issuer };
 };
 
-const reaching = async <T>(ask: () => Promise<T>, unavailable: (message: string) => T): Promise<T> => {
+const catchUnavailable = async <T>(
+  ask: () => Promise<T>,
+  unavailable: (message: string) => T,
+): Promise<T> => {
   try {
     return await ask();
   } catch (error) {
@@ -52,25 +55,25 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
         const again =
           error instanceof DatabaseError &&
           (error.kind === "unknown" || ["40001", "40P01", "57P03"].includes(error.sqlstate ?? ""));
-        if (!again || round === rounds) throw error;
+        if (!again || round === maxRounds) throw error;
       }
-      await clock.sleep(random.float() * partMs, options.signal);
+      await clock.sleep(random.float() * maxJitterMs, options.signal);
     }
   };
 
   return {
     reserve: (resource: ResourceKey, count, atLeast, signal) =>
-      reaching<Reservation>(
+      catchUnavailable<Reservation>(
         async () => {
           // Cap at the largest token to prevent overflow.
           const lowest = atLeast > lastToken ? lastToken : atLeast;
           const [block] = await run(reserve(resource, count, lowest, issuer), { signal });
           if (block !== undefined)
-            return { outcome: "reserved", base: tokenOf(block.base), ceiling: tokenOf(block.ceiling) };
+            return { outcome: "reserved", base: toToken(block.base), ceiling: toToken(block.ceiling) };
           const [row] = await run(sequenceState(resource), { signal });
-          const refusal = refusalOf(stateOf(row), issuer);
+          const refusal = toFailedReservation(toSequenceState(row), issuer);
           // The controller can open the sequence between the two statements.
-          const hasTokens = row !== undefined && tokenOf(row.ceiling) < lastToken && lowest < lastToken;
+          const hasTokens = row !== undefined && toToken(row.ceiling) < lastToken && lowest < lastToken;
           return refusal.outcome === "exhausted" && hasTokens
             ? { outcome: "not_ready", reason: "unopened" }
             : refusal;
@@ -78,8 +81,14 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
         (message) => ({ outcome: "unavailable", message }),
       ),
     read: (resource, signal) =>
-      reaching(async () => stateOf((await run(sequenceState(resource), { signal }))[0]), lost),
+      catchUnavailable(
+        async () => toSequenceState((await run(sequenceState(resource), { signal }))[0]),
+        lost,
+      ),
     open: (resource, at, signal) =>
-      reaching(async () => stateOf((await run(sequenceOpen(resource, at, issuer), { signal }))[0]), lost),
+      catchUnavailable(
+        async () => toSequenceState((await run(sequenceOpen(resource, at, issuer), { signal }))[0]),
+        lost,
+      ),
   };
 };

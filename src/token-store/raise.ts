@@ -1,4 +1,4 @@
-import { drained, safetyJump, validCredit } from "../core/lease.ts";
+import { drained, safetyJump, validTokenRange } from "../core/lease.ts";
 import { higher, noToken, type Token } from "../core/token.ts";
 import { type FencedLease, keyOf, type Leases, type ResourceName } from "../kube/leases.ts";
 import type { WriteResult } from "../kube/types.ts";
@@ -11,7 +11,7 @@ export interface RaiseDeps {
 }
 
 /** Maximum tries of the Lease write after conflicts or lost responses. */
-const rounds = 5;
+const maxRounds = 5;
 
 /**
  * - `raised`: no token up to `above` will be granted again. `lease` is the Lease after draining.
@@ -37,20 +37,20 @@ export const raiseAbove = async (
   seen: Token,
   signal?: AbortSignal,
 ): Promise<Raised> => {
-  const credit = lease === undefined ? undefined : validCredit(lease.view);
+  const credit = lease === undefined ? undefined : validTokenRange(lease.view);
   const highest = higher(seen, credit?.ceiling ?? noToken);
   const reservation = await store.reserve(keyOf(resource), 0n, (highest + safetyJump) as Token, signal);
   if (reservation.outcome !== "reserved") return { outcome: "not_raised", reservation };
   const raised = { outcome: "raised", above: reservation.ceiling } as const;
   let now = lease;
   for (let round = 1; ; round += 1) {
-    const left = now === undefined ? undefined : validCredit(now.view);
+    const left = now === undefined ? undefined : validTokenRange(now.view);
     // A token above `highest` means that a concurrent grant has already replaced the old range.
     if (now === undefined || left === undefined || left.ceiling === left.token || left.token > highest)
       return { ...raised, lease: now };
     const write = await leases.write(resource, now, drained(now.view, clock.wall()), signal);
     if (write.outcome === "ok") return { ...raised, lease: write.object };
-    if (write.outcome === "refused" || write.outcome === "unavailable" || round === rounds)
+    if (write.outcome === "refused" || write.outcome === "unavailable" || round === maxRounds)
       return { outcome: "not_drained", write };
     now = await leases.get(resource, signal);
   }

@@ -1,7 +1,7 @@
 import type { Reservation, SequenceState } from "./port.ts";
 
 /** Maps a sequence's state to the reason why a reservation failed. */
-export const refusalOf = (
+export const toFailedReservation = (
   found: SequenceState,
   issuer: string,
 ): Exclude<Reservation, { outcome: "reserved" }> => {

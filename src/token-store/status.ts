@@ -25,7 +25,7 @@ import type { Clock, Random } from "../runtime/clock.ts";
 import { makeLimiters } from "../runtime/limiter.ts";
 import { type TokenBlock, nextBlock } from "./block.ts";
 import type { Reservation, ResourceKey, SequenceState, SequenceStore } from "./port.ts";
-import { refusalOf } from "./refusal.ts";
+import { toFailedReservation } from "./refusal.ts";
 
 /** The state of a cached or freshly read FencedSequence. */
 export const sequenceState = (sequence: FencedSequence | undefined, resource: ResourceKey): SequenceState => {
@@ -44,11 +44,11 @@ export const sequenceState = (sequence: FencedSequence | undefined, resource: Re
 };
 
 /** Maximum tries after conflicts or lost responses. */
-const rounds = 6;
+const maxRounds = 6;
 /** Maximum random delay between retries, to separate conflicting replicas. */
-const partMs = 50;
+const maxJitterMs = 50;
 /** Size of the LRU cache of sequences. A miss costs one read. */
-const knownMost = 10_000;
+const maxCached = 10_000;
 
 export interface StatusStoreDeps {
   client: Pick<KubeClient, "get" | "create" | "updateStatus">;
@@ -63,7 +63,7 @@ type Next =
   | { kind: "answer"; reservation: Reservation };
 
 /** Maps API server errors to `unavailable`. */
-const reaching = async <T>(
+const catchUnavailable = async <T>(
   signal: AbortSignal | undefined,
   run: () => Promise<T>,
   unavailable: (message: string) => T,
@@ -82,13 +82,13 @@ const answer = (reservation: Reservation): Next => ({ kind: "answer", reservatio
 export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDeps): SequenceStore => {
   const known = new Map<ResourceKey, FencedSequence>();
   /** Serializes this process's calls for each resource, which would otherwise conflict. */
-  const inTurn = makeLimiters(1);
+  const perResource = makeLimiters(1);
 
   const keep = (resource: ResourceKey, sequence: FencedSequence | undefined) => {
     known.delete(resource);
     if (sequence !== undefined) known.set(resource, sequence);
     for (const oldest of known.keys()) {
-      if (known.size <= knownMost) break;
+      if (known.size <= maxCached) break;
       known.delete(oldest);
     }
   };
@@ -121,7 +121,7 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
     const isOurs = found.state === "open" && found.issuer === issuer && !found.sealed;
     const block = isOurs ? nextBlock(found.ceiling, count, atLeast) : undefined;
     if (!isOurs || block === undefined || sequence?.status === undefined)
-      return answer(refusalOf(found, issuer));
+      return answer(toFailedReservation(found, issuer));
     if (block.ceiling === found.ceiling) return answer({ outcome: "reserved", ...block });
     return {
       kind: "write",
@@ -138,8 +138,8 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
     signal?: AbortSignal,
   ): Promise<Reservation> => {
     let message = "";
-    for (let round = 0; round < rounds; round += 1) {
-      if (round > 1) await clock.sleep(random.float() * partMs, signal);
+    for (let round = 0; round < maxRounds; round += 1) {
+      if (round > 1) await clock.sleep(random.float() * maxJitterMs, signal);
       const cached = known.get(resource);
       let step = next(cached ?? (await fetch(resource, signal)), resource, count, atLeast);
       if (step.kind === "answer" && cached !== undefined)
@@ -171,8 +171,8 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
 
   const open = async (resource: ResourceKey, at: Token, signal?: AbortSignal): Promise<SequenceState> => {
     let message = "";
-    for (let round = 0; round < rounds; round += 1) {
-      if (round > 1) await clock.sleep(random.float() * partMs, signal);
+    for (let round = 0; round < maxRounds; round += 1) {
+      if (round > 1) await clock.sleep(random.float() * maxJitterMs, signal);
       let sequence = await fetch(resource, signal);
       if (sequence === undefined) {
         const made = await make(resource, signal);
@@ -204,22 +204,22 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
 
   return {
     reserve: (resource, count, atLeast, signal) =>
-      inTurn.run(resource, () =>
-        reaching(
+      perResource.run(resource, () =>
+        catchUnavailable(
           signal,
           () => reserve(resource, count, atLeast, signal),
           (message) => ({ outcome: "unavailable", message }),
         ),
       ),
     read: (resource, signal) =>
-      reaching(
+      catchUnavailable(
         signal,
         () => read(resource, signal),
         (message) => ({ state: "unavailable", message }),
       ),
     open: (resource, at, signal) =>
-      inTurn.run(resource, () =>
-        reaching(
+      perResource.run(resource, () =>
+        catchUnavailable(
           signal,
           () => open(resource, at, signal),
           (message) => ({ state: "unavailable", message }),

@@ -3,7 +3,7 @@ import { posix } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { agentContainer, appDir, gateContainer, localPort, probePort } from "../api/agent-config.ts";
 import { type Container, injectLabel, podAnnotations, type PodToInject } from "../api/injection.ts";
-import { shown } from "../api/text.ts";
+import { sanitizeForDisplay } from "../api/text.ts";
 import type { PodMember } from "../core/pod-roles.ts";
 import { appMount, type PodOptions, startGateMount, volumeNames, volumes } from "./patch-parts.ts";
 import { InjectionRefused } from "./pod-options.ts";
@@ -20,7 +20,7 @@ const isInAppDir = (mountPath: unknown): boolean => {
 
 const checkContainer = ({ container: { name, ports, volumeMounts }, role }: PodMember<Container>): void => {
   const reject = (what: string): never => {
-    throw new InjectionRefused(`container ${shown(name)} ${what}`);
+    throw new InjectionRefused(`container ${sanitizeForDisplay(name)} ${what}`);
   };
   // An earlier invocation injected it.
   if (role === "agent" && volumeMounts?.some((mount) => mount["name"] === volumeNames.credential)) return;
@@ -56,6 +56,6 @@ export const checkConflicts = (
   for (const name of options.containers ?? [])
     if (!members.some(({ container, fenced }) => fenced && container.name === name))
       throw new InjectionRefused(
-        `${podAnnotations.containers} names ${shown(name)}, and the pod has no such container: correct the name`,
+        `${podAnnotations.containers} names ${sanitizeForDisplay(name)}, and the pod has no such container: correct the name`,
       );
 };

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { probePaths, probePort, type ProbeTarget, probeVariable } from "../api/agent-config.ts";
 import { type Container, podAnnotations } from "../api/injection.ts";
-import { shown } from "../api/text.ts";
+import { sanitizeForDisplay } from "../api/text.ts";
 import type { PodMember } from "../core/pod-roles.ts";
 import { type Operation, setEntries } from "./json-patch.ts";
 import {
@@ -40,7 +40,7 @@ export const patchSkip = (member: PodMember<Container>, podRestartPolicy = "Alwa
   const path = pathTo(member);
   const skip = `${podAnnotations.wait}: Skip`;
   const reject = (what: string): never => {
-    throw new InjectionRefused(`container ${shown(name)} ${what}`);
+    throw new InjectionRefused(`container ${sanitizeForDisplay(name)} ${what}`);
   };
   if (member.role === "application" && restartPolicy === "Always")
     reject(`is restarted whenever it exits, and ${skip} makes it exit: set restartPolicy to Never`);
@@ -49,7 +49,7 @@ export const patchSkip = (member: PodMember<Container>, podRestartPolicy = "Alwa
   const invalid = env?.find((each) => !shellName.test(String(each["name"])));
   if (invalid !== undefined)
     reject(
-      `has the variable ${shown(String(invalid["name"]))}, which would be lost with ${skip}: use only letters, digits and _ in its name`,
+      `has the variable ${sanitizeForDisplay(String(invalid["name"]))}, which would be lost with ${skip}: use only letters, digits and _ in its name`,
     );
   const missing = isDeepStrictEqual(command.slice(0, guard.length), guard) ? [] : guard;
   return [
@@ -101,7 +101,7 @@ const patchLiveness = (member: PodMember<Container>, agentCpuLimit: number): Con
   const value = JSON.stringify(target).replaceAll("$", String.raw`\u0024`);
   const variables = [{ name: probeVariable(container.name), value }];
   if (target === null) {
-    const warning = `container ${shown(container.name)} has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state`;
+    const warning = `container ${sanitizeForDisplay(container.name)} has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state`;
     return { operations: [], variables, warnings: [warning] };
   }
   // A mesh may have redirected the injected probe to its own port. Forwarding that one would create a loop.

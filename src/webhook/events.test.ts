@@ -1,24 +1,24 @@
 import { expect, test } from "vitest";
 import { optedIn, settings } from "../../test/support/pods.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
-import type { Happening } from "../kube/events.ts";
+import type { KubeEventInput } from "../kube/events.ts";
 import { makeInjectionRefusalEvents } from "./events.ts";
 import { inject } from "./inject.ts";
 
 /** Returns the subject of the event recorded when a hostNetwork pod is rejected. */
 const noteOf = (name: string, ownerReferences?: object[]): string | undefined => {
-  const told: Happening[] = [];
+  const recorded: KubeEventInput[] = [];
   const known = { metadata: { uid: "resource-uid" } } as FencedResource;
   const onRefused = makeInjectionRefusalEvents({
     resources: { get: () => known },
-    events: { record: (happening) => told.push(happening), flush: async () => {}, dropped: () => 0 },
+    events: { record: (event) => recorded.push(event), flush: async () => {}, dropped: () => 0 },
   });
   const pod = optedIn({}, { hostNetwork: true });
   const refused = inject({ ...pod, metadata: { ...pod.metadata, ownerReferences } }, settings);
   if (refused.outcome !== "refused") throw new Error(refused.outcome);
   onRefused({ namespace: "shop", pod: name, owner: undefined, ...refused });
-  expect(told).toMatchObject([{ regarding: { name: "orders" }, reason: "InjectionRefused" }]);
-  return told[0]?.note.replace(/ was rejected: the pod uses the host's network.*/, "");
+  expect(recorded).toMatchObject([{ regarding: { name: "orders" }, reason: "InjectionRefused" }]);
+  return recorded[0]?.note.replace(/ was rejected: the pod uses the host's network.*/, "");
 };
 
 test("names the rejected pod, or its controller if it has no name yet", () => {

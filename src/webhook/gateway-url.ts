@@ -1,7 +1,7 @@
 /** Injection of gateway base URLs, which a pod requests with an annotation. */
 import { agentEnv, appEnv, firstGatewayPort } from "../api/agent-config.ts";
 import { type Container, podAnnotations, type PodToInject } from "../api/injection.ts";
-import { shown } from "../api/text.ts";
+import { sanitizeForDisplay } from "../api/text.ts";
 import { splitNames } from "../core/pod-roles.ts";
 import type { InjectionSettings, PodOptions } from "./patch-parts.ts";
 import { InjectionRefused } from "./pod-options.ts";
@@ -22,7 +22,9 @@ export const gatewayVariables = (
   if (typeof text !== "string") return { agent: [], container: () => [] };
   const names = [...new Set(splitNames(text))];
   if (names.length === 0 || names.some((name) => !resources.includes(name)))
-    throw new InjectionRefused(`${key} is "${shown(text)}": list resources from ${podAnnotations.resources}`);
+    throw new InjectionRefused(
+      `${key} is "${sanitizeForDisplay(text)}": list resources from ${podAnnotations.resources}`,
+    );
   if (gateway === undefined)
     throw new InjectionRefused(
       `${key} is set, but this installation has no gateway: set gateway.enabled in the chart`,
@@ -32,7 +34,7 @@ export const gatewayVariables = (
   );
   if (clash !== undefined)
     throw new InjectionRefused(
-      `container ${shown(clash.name)} uses port ${firstGatewayPort}, which ${key} needs: use another port`,
+      `container ${sanitizeForDisplay(clash.name)} uses port ${firstGatewayPort}, which ${key} needs: use another port`,
     );
   return {
     agent: [

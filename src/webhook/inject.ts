@@ -2,7 +2,7 @@
  * Injection as a pure function from a pod to a JSON patch or a rejection. It is idempotent, because the API server
  * invokes the webhook again after other admission plugins have changed the pod.
  */
-import { resourcesMax } from "../api/agent-config.ts";
+import { maxResourcesPerPod } from "../api/agent-config.ts";
 import {
   injectLabel,
   type LimitRangeItem,
@@ -24,7 +24,7 @@ import { InjectionRefused, readPodOptions } from "./pod-options.ts";
 export type { InjectionSettings } from "./patch-parts.ts";
 
 /** The part of a pod that shows whether it opted in. */
-const asking = podToInject.pick({ metadata: true });
+const optInSchema = podToInject.pick({ metadata: true });
 
 export type Injection =
   /** The pod did not opt in. */
@@ -65,8 +65,8 @@ const plan = (
   return { outcome: "patch", patch, warnings: fenced.flatMap(({ warnings = [] }) => warnings) };
 };
 
-const asks = (value: unknown): boolean =>
-  asking.safeParse(value).data?.metadata.labels?.[injectLabel] === "true";
+const hasOptedIn = (value: unknown): boolean =>
+  optInSchema.safeParse(value).data?.metadata.labels?.[injectLabel] === "true";
 
 /** Never throws, whatever `value` is. `limits` are the LimitRanges of the pod's namespace. */
 export const inject = (
@@ -74,7 +74,7 @@ export const inject = (
   settings: InjectionSettings,
   limits: readonly LimitRangeItem[] = [],
 ): Injection => {
-  if (!asks(value)) return { outcome: "nothing" };
+  if (!hasOptedIn(value)) return { outcome: "nothing" };
   const read = parse(podToInject, value);
   if (!read.ok)
     return { outcome: "refused", message: `the pod cannot be read: ${read.refusal.message}`, resources: [] };
@@ -83,21 +83,26 @@ export const inject = (
     return plan(pod, settings, limits);
   } catch (error) {
     if (!(error instanceof InjectionRefused)) throw error;
-    return { outcome: "refused", message: error.message, resources: namesOf(pod), owner: ownerOf(pod) };
+    return {
+      outcome: "refused",
+      message: error.message,
+      resources: requestedResources(pod),
+      owner: describeOwner(pod),
+    };
   }
 };
 
 /** The pod's controller, such as `Job nightly-2931`. A generated pod has no name yet. */
-const ownerOf = ({ metadata }: PodToInject): string | undefined => {
+const describeOwner = ({ metadata }: PodToInject): string | undefined => {
   const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
   return owner === undefined ? undefined : `${String(owner["kind"])} ${String(owner["name"])}`;
 };
 
-const namesOf = ({ metadata }: PodToInject): string[] => {
+const requestedResources = ({ metadata }: PodToInject): string[] => {
   const named = metadata.annotations?.[podAnnotations.resources];
   if (typeof named !== "string") return [];
   return named
-    .split(",", resourcesMax)
+    .split(",", maxResourcesPerPod)
     .map((name) => name.trim())
     .filter((name) => name !== "");
 };

@@ -1,13 +1,13 @@
 /** Caches LimitRanges, so that admission never waits for the API server. */
 import { type LimitRangeItem, limitRangeSchema } from "../api/injection.ts";
 import { errorOf } from "../core/message.ts";
-import { kindOf } from "../kube/kinds.ts";
+import { defineKind } from "../kube/kinds.ts";
 import { makeReflector } from "../kube/reflector.ts";
 import { watchIn } from "../kube/scoped.ts";
 import type { Transport } from "../kube/types.ts";
 import type { RuntimeDeps } from "../runtime/deps.ts";
 
-const kind = kindOf("v1", "LimitRange", "limitranges", limitRangeSchema);
+const kind = defineKind("v1", "LimitRange", "limitranges", limitRangeSchema);
 
 /** Watches until `signal` is aborted and returns a lookup by namespace, which is empty until the watch has synced. */
 export const watchLimitRanges = (

@@ -21,7 +21,7 @@ import {
   stateDir,
   type Wait,
 } from "../api/agent-config.ts";
-import { authorityKey, authorityMap, injectLabel } from "../api/injection.ts";
+import { caBundleKey, caConfigMapName, injectLabel } from "../api/injection.ts";
 import { audience } from "../api/names.ts";
 import { startGateVolume } from "../core/pod-roles.ts";
 import { type AgentResources, defaultCpuLimit } from "./agent-resources.ts";
@@ -85,7 +85,7 @@ export const volumes: readonly { name: string }[] = [
       defaultMode: 0o644,
       sources: [
         { serviceAccountToken: { audience, expirationSeconds: 3600, path: "token" } },
-        { configMap: { name: authorityMap, items: [{ key: authorityKey, path: authorityKey }] } },
+        { configMap: { name: caConfigMapName, items: [{ key: caBundleKey, path: caBundleKey }] } },
       ],
     },
   } as { name: string },
@@ -206,7 +206,7 @@ export const initContainers = (
         ? []
         : [{ name: agentEnv.taskAttempt, value: options.task.attempt }]),
       { name: agentEnv.tokenFile, value: `${credentialDir}/token` },
-      { name: agentEnv.caFile, value: `${credentialDir}/${authorityKey}` },
+      { name: agentEnv.caFile, value: `${credentialDir}/${caBundleKey}` },
       { name: agentEnv.logLevel, value: settings.logLevel },
       field(agentEnv.inject, `metadata.labels['${injectLabel}']`),
       ...(hasStartGate ? [{ name: agentEnv.startGateDir, value: startGateDir }] : []),

@@ -6,7 +6,7 @@ import {
   readResources,
   subdomain,
   type Wait,
-  waits,
+  waitModes,
 } from "../api/agent-config.ts";
 import {
   cpuMessage,
@@ -17,12 +17,12 @@ import {
   readMemory,
   readYieldSeconds,
   yieldMessage,
-  shapes,
-  waitTimeoutMax,
+  annotationPatterns,
+  maxWaitTimeoutSeconds,
 } from "../api/injection.ts";
-import { taskNameMax } from "../api/fenced-task.ts";
+import { maxTaskNameLength } from "../api/fenced-task.ts";
 import { group, jobNameLabel, taskLabel } from "../api/names.ts";
-import { shown } from "../api/text.ts";
+import { sanitizeForDisplay } from "../api/text.ts";
 import { splitNames } from "../core/pod-roles.ts";
 import type { PodOptions } from "./patch-parts.ts";
 
@@ -32,18 +32,18 @@ export class InjectionRefused extends Error {}
 const known: readonly string[] = Object.values(podAnnotations);
 
 /** Selects and validates the `fenceline.dev/` annotations. */
-const oursOf = (annotations: Readonly<Record<string, unknown>>): Record<string, string> => {
-  const notes: Record<string, string> = {};
+const selectAnnotations = (annotations: Readonly<Record<string, unknown>>): Record<string, string> => {
+  const ownAnnotations: Record<string, string> = {};
   for (const [key, value] of Object.entries(annotations)) {
     if (!key.startsWith(`${group}/`)) continue;
     if (!known.includes(key))
       throw new InjectionRefused(
-        `unknown annotation ${shown(key)}: use one of ${known.join(", ")}, or remove it`,
+        `unknown annotation ${sanitizeForDisplay(key)}: use one of ${known.join(", ")}, or remove it`,
       );
     if (typeof value !== "string") throw new InjectionRefused(`${key} must be a string: quote the value`);
-    notes[key] = value;
+    ownAnnotations[key] = value;
   }
-  return notes;
+  return ownAnnotations;
 };
 
 const readTask = (
@@ -54,9 +54,9 @@ const readTask = (
   const { [taskLabel]: given, [jobNameLabel]: job } = labels;
   if (given === undefined) return undefined;
   const name = typeof given === "string" ? given : "";
-  if (name.length > taskNameMax || !subdomain.test(name))
+  if (name.length > maxTaskNameLength || !subdomain.test(name))
     throw new InjectionRefused(
-      `the label ${taskLabel} is "${shown(name)}": give the name of a FencedTask, or remove it`,
+      `the label ${taskLabel} is "${sanitizeForDisplay(name)}": give the name of a FencedTask, or remove it`,
     );
   if (resources.length > 1)
     throw new InjectionRefused(
@@ -71,34 +71,35 @@ const readTask = (
 
 /** @throws {InjectionRefused} if a label or annotation is invalid. */
 export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"]): PodOptions => {
-  const notes = oursOf(annotations ?? {});
+  const ownAnnotations = selectAnnotations(annotations ?? {});
   const oneOf = <T extends string>(key: string, words: readonly T[], otherwise: T): T => {
-    const value = notes[key] ?? otherwise;
+    const value = ownAnnotations[key] ?? otherwise;
     const found = words.find((word) => word === value);
     if (found === undefined)
-      throw new InjectionRefused(`${key} is ${shown(value)}: give ${words.join(" or ")}`);
+      throw new InjectionRefused(`${key} is ${sanitizeForDisplay(value)}: give ${words.join(" or ")}`);
     return found;
   };
-  const quantity = (key: string, read: (text: string) => number | undefined, say: string) => {
-    const text = notes[key];
+  const quantity = (key: string, read: (text: string) => number | undefined, hint: string) => {
+    const text = ownAnnotations[key];
     if (text === undefined) return undefined;
     const value = read(text);
-    if (value === undefined) throw new InjectionRefused(`${key} is ${shown(text)}: ${say}`);
+    if (value === undefined) throw new InjectionRefused(`${key} is ${sanitizeForDisplay(text)}: ${hint}`);
     return value;
   };
 
-  const named = notes[podAnnotations.resources];
+  const named = ownAnnotations[podAnnotations.resources];
   if (named === undefined)
     throw new InjectionRefused(
       `the annotation ${podAnnotations.resources} is missing: name the FencedResources that the pod needs, comma-separated`,
     );
-  const wait = oneOf<Wait>(podAnnotations.wait, waits, "Block");
-  const timeout = notes[podAnnotations.waitTimeout];
-  const waitTimeout = timeout !== undefined && shapes.seconds.test(timeout) ? Number(timeout) : undefined;
+  const wait = oneOf<Wait>(podAnnotations.wait, waitModes, "Block");
+  const timeout = ownAnnotations[podAnnotations.waitTimeout];
+  const waitTimeout =
+    timeout !== undefined && annotationPatterns.seconds.test(timeout) ? Number(timeout) : undefined;
   if (timeout !== undefined) {
-    if (waitTimeout === undefined || waitTimeout > waitTimeoutMax)
+    if (waitTimeout === undefined || waitTimeout > maxWaitTimeoutSeconds)
       throw new InjectionRefused(
-        `${podAnnotations.waitTimeout} is ${shown(timeout)}: give whole seconds from 1 to ${waitTimeoutMax}`,
+        `${podAnnotations.waitTimeout} is ${sanitizeForDisplay(timeout)}: give whole seconds from 1 to ${maxWaitTimeoutSeconds}`,
       );
     if (wait !== "Block")
       throw new InjectionRefused(
@@ -107,10 +108,10 @@ export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"])
   }
   // Only validated here: the controller reads it from the pod.
   quantity(podAnnotations.yieldAfter, readYieldSeconds, yieldMessage);
-  const containers = splitNames(notes[podAnnotations.containers]);
+  const containers = splitNames(ownAnnotations[podAnnotations.containers]);
   if (containers?.length === 0)
     throw new InjectionRefused(`${podAnnotations.containers} names no container: name one, or remove it`);
-  const resources = resourcesOf(named);
+  const resources = parseResources(named);
   return {
     resources,
     wait,
@@ -123,12 +124,12 @@ export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"])
   };
 };
 
-const resourcesOf = (text: string): string[] => {
+const parseResources = (text: string): string[] => {
   try {
     return readResources(text);
   } catch (error) {
     if (error instanceof AgentConfigError)
-      throw new InjectionRefused(`${podAnnotations.resources}: ${shown(error.message, 200)}`);
+      throw new InjectionRefused(`${podAnnotations.resources}: ${sanitizeForDisplay(error.message, 200)}`);
     throw error;
   }
 };

@@ -1,8 +1,8 @@
 /** The webhook's HTTP route. It handles an AdmissionReview without calling the API server. */
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { bodyMaxBytes } from "../api/http.ts";
+import { maxApiBodyBytes } from "../api/http.ts";
 import type { AdmissionRequest, LimitRangeItem } from "../api/injection.ts";
-import { admissionReview, injectPath, reviewMaxBytes } from "../api/injection.ts";
+import { admissionReview, injectPath, maxReviewBytes } from "../api/injection.ts";
 import { problem } from "../api/problem.ts";
 import { parse } from "../api/text.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
@@ -27,7 +27,7 @@ export interface RouteDeps {
 }
 
 /** `response` of the AdmissionReview. */
-const answerOf = (uid: string, injection: Injection) => {
+const toAdmissionResponse = (uid: string, injection: Injection) => {
   switch (injection.outcome) {
     case "nothing":
       return { uid, allowed: true };
@@ -55,42 +55,42 @@ const answerOf = (uid: string, injection: Injection) => {
  * Maximum concurrent large reviews per client address, because any client can start an upload and never finish it.
  * Reviews within the normal body limit are never queued.
  */
-const largeEach = 32;
+const maxLargeReviewsPerAddress = 32;
 
 const isNewPod = ({ kind, operation }: AdmissionRequest): boolean =>
   operation === "CREATE" && kind.group === "" && kind.version === "v1" && kind.kind === "Pod";
 
 /** Adds the webhook route to the coordinator's HTTPS server. */
 export const addInjection = (app: HttpsApp, { settings, limitsIn, duration, onRefused }: RouteDeps): void => {
-  const limited = makeLimitEach(largeEach);
+  const limited = makeLimitEach(maxLargeReviewsPerAddress);
   /** Waits for a concurrency slot, which is held until the response closes. */
   const begin = async ({ ip, headers }: FastifyRequest, { raw }: FastifyReply): Promise<void> => {
-    if (Number(headers["content-length"]) <= bodyMaxBytes) return;
+    if (Number(headers["content-length"]) <= maxApiBodyBytes) return;
     const ended = new Promise<void>((end) => raw.once("close", () => end()));
-    const turn = Promise.withResolvers<void>();
+    const slot = Promise.withResolvers<void>();
     limited(ip, () => {
-      turn.resolve();
+      slot.resolve();
       return ended;
-    }).catch(turn.reject);
-    await turn.promise;
+    }).catch(slot.reject);
+    await slot.promise;
   };
-  app.post(injectPath, { bodyLimit: reviewMaxBytes, onRequest: begin }, async (request, reply) => {
+  app.post(injectPath, { bodyLimit: maxReviewBytes, onRequest: begin }, async (request, reply) => {
     const read = parse(admissionReview, request.body);
     if (!read.ok)
       throw new ProblemError(problem("invalid_request", read.refusal.message, { field: read.refusal.field }));
-    const asked = read.value.request;
-    const injection: Injection = isNewPod(asked)
-      ? inject(asked.object, settings, limitsIn?.(asked.namespace))
+    const review = read.value.request;
+    const injection: Injection = isNewPod(review)
+      ? inject(review.object, settings, limitsIn?.(review.namespace))
       : { outcome: "nothing" };
-    if (injection.outcome === "refused" && asked.dryRun !== true) {
+    if (injection.outcome === "refused" && review.dryRun !== true) {
       const { message, resources, owner } = injection;
-      onRefused({ namespace: asked.namespace, pod: asked.name, owner, message, resources });
+      onRefused({ namespace: review.namespace, pod: review.name, owner, message, resources });
     }
     duration.observe(reply.elapsedTime / 1000);
     const text = JSON.stringify({
       apiVersion: "admission.k8s.io/v1",
       kind: "AdmissionReview",
-      response: answerOf(asked.uid, injection),
+      response: toAdmissionResponse(review.uid, injection),
     });
     return reply.type("application/json").send(text);
   });

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { skipGuard } from "./patch-parts.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "fenceline-skip-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "fenceline-skip-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
-const note = join(folder, "pod_skipped");
+const note = join(directory, "pod_skipped");
 const [, ...rest] = skipGuard(note);
 const shells = ["/usr/bin/dash", "/usr/bin/bash", "/usr/bin/busybox"].filter((path) => existsSync(path));
 
@@ -22,7 +22,7 @@ const run = (shell: string, command: readonly string[], env = {}) =>
     input: "from outside",
   });
 
-const tell = `process.stdout.write(JSON.stringify([process.argv.slice(1), process.env.ODD, require("fs").readFileSync(0, "utf8")]))`;
+const echoScript = `process.stdout.write(JSON.stringify([process.argv.slice(1), process.env.ODD, require("fs").readFileSync(0, "utf8")]))`;
 const odd = [
   "",
   " ",
@@ -48,7 +48,7 @@ test("at least one shell is installed", () => {
 
 describe.each(shells)("%s", (shell) => {
   test("preserves arguments, environment and stdin", () => {
-    const { stdout, stderr } = run(shell, [process.execPath, "-e", tell, "--", ...odd], {
+    const { stdout, stderr } = run(shell, [process.execPath, "-e", echoScript, "--", ...odd], {
       ODD: odd.join("|"),
     });
     expect(stderr).toBe("");
@@ -60,7 +60,7 @@ describe.each(shells)("%s", (shell) => {
     expect(run(shell, [process.execPath, "-e", "process.kill(process.pid, 'SIGTERM')"]).signal).toBe(
       "SIGTERM",
     );
-    expect(run(shell, [join(folder, "nothing")]).status).toBe(127);
+    expect(run(shell, [join(directory, "nothing")]).status).toBe(127);
   });
 
   test("prints the reason and exits 0 without running a skipped command", () => {

@@ -9,7 +9,7 @@ import { collectOnFailure } from "../harness/local-cluster/shared.ts";
 import { heldBy } from "../support/fenceline/caller.ts";
 import { type Controller, coordinatorCertificate, startController } from "../support/fenceline/install.ts";
 import { type Prometheus, startPrometheus } from "../support/prometheus.ts";
-import { type Guarded, leading, startWorld, type World } from "./postgres/support.ts";
+import { type Guarded, currentController, startWorld, type World } from "./postgres/support.ts";
 
 const chart = path.join(import.meta.dirname, "../../charts/fenceline");
 
@@ -28,7 +28,7 @@ afterAll(async () => {
 });
 
 const soon = { timeout: 30_000, interval: 500 };
-const targets = () => [leading(world), ...others].map(({ ops }) => new URL(ops).host);
+const targets = () => [currentController(world), ...others].map(({ ops }) => new URL(ops).host);
 
 test("fires FencelineMetricsMissing until metrics are scraped", async () => {
   await expect.poll(() => prometheus.firing(), soon).toEqual(["FencelineMetricsMissing"]);
@@ -104,7 +104,7 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
   },
   async FencelineNeedsReconciliation() {
     const guarded = await world.guarded();
-    const token = await handOver(guarded);
+    const token = await transferOwnership(guarded);
     const pool = new Pool({
       host: "127.0.0.1",
       port: world.server.port,
@@ -121,7 +121,7 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
   },
   async FencelineRefusalsRise() {
     const guarded = await world.guarded();
-    await handOver(guarded);
+    await transferOwnership(guarded);
     for (let write = 0; write < 12; write += 1) expect(await world.write(guarded, "1", "late")).toBe("FNC01");
   },
   async FencelineBoundaryClosed() {
@@ -139,7 +139,7 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
 };
 
 /** Transfers the lease to a waiter, renews it and returns the new token. */
-const handOver = async ({ resource, namespace }: Guarded): Promise<bigint> => {
+const transferOwnership = async ({ resource, namespace }: Guarded): Promise<bigint> => {
   const caller = await world.caller(namespace);
   const first = await caller.acquire(resource);
   const next = caller.acquire(resource, { waitMs: 10_000 });

@@ -9,34 +9,34 @@ import { chart, template } from "../../deploy/render.ts";
 import { gatewayConfig } from "../../src/api/gateway-config.ts";
 import { buildTools } from "../harness/local-cluster/build.ts";
 import { sharedCluster } from "../harness/local-cluster/shared.ts";
-import { enforced } from "./policies/support.ts";
+import { installAndEnforcePolicies } from "./policies/support.ts";
 
 const cluster = sharedCluster();
 const root = path.join(import.meta.dirname, "../..");
 let helm: string;
-let folder: string;
+let directory: string;
 let served: string;
 let base: ReadonlySet<string>;
 
 beforeAll(async () => {
-  [{ helm }, folder, served] = await Promise.all([
+  [{ helm }, directory, served] = await Promise.all([
     buildTools(),
     mkdtemp(path.join(tmpdir(), "fenceline-chart-")),
     cluster.namespace("served"),
-    enforced(cluster),
+    installAndEnforcePolicies(cluster),
   ]);
   base = new Set(documents(template(helm)));
 }, 600_000);
-afterAll(() => rm(folder, { recursive: true, force: true }));
+afterAll(() => rm(directory, { recursive: true, force: true }));
 
 const documents = (text: string): string[] =>
   text.split(/^---\n/m).filter((document) => /^kind:/m.test(document));
 
 /** Asserts that the API server accepts the objects in a dry run. */
-const accepted = async (objects: readonly string[]): Promise<void> => {
+const expectAccepted = async (objects: readonly string[]): Promise<void> => {
   const options = ["--server-side", "--force-conflicts", "--dry-run=server"];
-  const said = await cluster.kubectl(["apply", ...options, "-f", "-"], { input: objects.join("---\n") });
-  expect(said.trim().split("\n")).toHaveLength(objects.length);
+  const output = await cluster.kubectl(["apply", ...options, "-f", "-"], { input: objects.join("---\n") });
+  expect(output.trim().split("\n")).toHaveLength(objects.length);
 };
 
 const digest = `sha256:${"0123456789abcdef".repeat(4)}`;
@@ -184,7 +184,7 @@ test("every value affects the manifests, and the API server accepts them", async
   const changed = new Set<string>();
   for (const [name, [value, expected, others = {}]] of Object.entries(values)) {
     const here = (text: string) => text.replaceAll("SERVED", served);
-    const file = path.join(folder, "values.json");
+    const file = path.join(directory, "values.json");
     await writeFile(file, JSON.stringify(others));
     const text = template(helm, ["--values", file, "--set-json", `${name}=${here(JSON.stringify(value))}`]);
     const shown =
@@ -194,11 +194,11 @@ test("every value affects the manifests, and the API server accepts them", async
       if (!base.has(document) && !isForeign(document)) changed.add(document);
   }
   expect(changed.size).toBeGreaterThan(Object.keys(values).length);
-  await accepted([...base, ...changed]);
+  await expectAccepted([...base, ...changed]);
 }, 300_000);
 
 test("works as a subchart that receives `global` and `enabled`", async () => {
-  const parent = path.join(folder, "platform");
+  const parent = path.join(directory, "platform");
   await mkdir(path.join(parent, "charts"), { recursive: true });
   await cp(chart, path.join(parent, "charts/fenceline"), { recursive: true });
   const dependency = { name: "fenceline", version: "0.1.0", condition: "fenceline.enabled" };
@@ -213,7 +213,7 @@ test("works as a subchart that receives `global` and `enabled`", async () => {
   };
   expect(found.map(identity).toSorted()).toEqual([...base].map(identity).toSorted());
   expect(found.join("")).toContain("replicas: 3");
-  await accepted(found);
+  await expectAccepted(found);
   expect(documents(template(helm, ["--set", "fenceline.enabled=false"], parent))).toEqual([]);
 }, 60_000);
 
@@ -224,7 +224,7 @@ test.each([
 ])(
   "renders with only the values of release %s, as with `--reuse-values`",
   async (release, changedKinds) => {
-    const older = path.join(folder, release);
+    const older = path.join(directory, release);
     await cp(chart, older, { recursive: true });
     await cp(path.join(root, `test/released/values-${release}.yaml`), path.join(older, "values.yaml"));
     const objects = (text: string): unknown[] => parseAllDocuments(text).map((document) => document.toJS());
@@ -233,7 +233,7 @@ test.each([
     const enabled = ["--set", "database.existingSecret=central,gateway.enabled=true"];
     const added = documents(template(helm, enabled, older)).filter((document) => !base.has(document));
     expect(added.join("")).toContain("name: fenceline-gateway");
-    await accepted(added);
+    await expectAccepted(added);
   },
   60_000,
 );
@@ -242,9 +242,11 @@ test("the API server accepts the examples in the chart's README", async () => {
   const examples = [...readFileSync(path.join(chart, "README.md"), "utf8").matchAll(/```yaml\n([^]*?)```/g)];
   expect(examples).not.toEqual([]);
   for (const [, example = ""] of examples) {
-    const file = path.join(folder, "example.yaml");
+    const file = path.join(directory, "example.yaml");
     await writeFile(file, example);
-    await accepted(documents(template(helm, ["--values", file])).filter((document) => !base.has(document)));
+    await expectAccepted(
+      documents(template(helm, ["--values", file])).filter((document) => !base.has(document)),
+    );
   }
 }, 60_000);
 
@@ -311,20 +313,20 @@ describe("the gateway", () => {
   });
 
   test("has permission only to read resources and to authenticate and authorize callers", () => {
-    const rights = (found: ReturnType<typeof rendered>) =>
+    const listPermissions = (found: ReturnType<typeof rendered>) =>
       [...named(found, "ClusterRole"), ...named(found, "Role")].flatMap(({ metadata, rules }) =>
         rules.map(({ resources, verbs }: Record<string, string[]>) =>
           [metadata.namespace ?? "*", resources, verbs].join(" "),
         ),
       );
-    const asks = [
+    const authPermissions = [
       "* tokenreviews create",
       "* subjectaccessreviews create",
       "* certificatesigningrequests get",
     ];
-    expect(rights(rendered())).toEqual([...asks, "* fencedresources list,watch"]);
-    expect(rights(rendered("watchNamespaces={shop,depot}"))).toEqual([
-      ...asks,
+    expect(listPermissions(rendered())).toEqual([...authPermissions, "* fencedresources list,watch"]);
+    expect(listPermissions(rendered("watchNamespaces={shop,depot}"))).toEqual([
+      ...authPermissions,
       "shop fencedresources list,watch",
       "depot fencedresources list,watch",
     ]);

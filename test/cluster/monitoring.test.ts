@@ -13,11 +13,11 @@ import { makeProcessMetrics } from "../../src/runtime/process-metrics.ts";
 const chart = path.join(import.meta.dirname, "../../charts/fenceline");
 const rulesFile = path.join(chart, "alerts.yaml");
 
-let folder: string;
+let directory: string;
 beforeAll(async () => {
-  folder = await mkdtemp(path.join(tmpdir(), "fenceline-alerts-"));
+  directory = await mkdtemp(path.join(tmpdir(), "fenceline-alerts-"));
 });
-afterAll(() => rm(folder, { recursive: true, force: true }));
+afterAll(() => rm(directory, { recursive: true, force: true }));
 
 type Resource = ReturnType<NonNullable<MetricsOptions["resources"]>>[number];
 
@@ -43,7 +43,7 @@ const makeInstallation = () => {
 type Installation = ReturnType<typeof makeInstallation>;
 
 /** Records a healthy minute with one holder, one standby and an ownership transfer. */
-const calmMinute = ({ metrics }: Installation): void => {
+const recordHealthyMinute = ({ metrics }: Installation): void => {
   metrics.acquireTotal.inc({ outcome: "granted" });
   metrics.acquireTotal.inc({ outcome: "busy" });
   metrics.acquireWaiters.set(1);
@@ -95,15 +95,15 @@ const read = async ({
 }: Installation): Promise<Map<string, [value: number, rises: boolean]>> => {
   const found = new Map<string, [number, boolean]>();
   for (const [instance, { registry }] of Object.entries({ controller: metrics, gateway, runtime })) {
-    let rises = false;
+    let isCounter = false;
     for (const line of (await registry.metrics()).split("\n")) {
-      if (line.startsWith("# TYPE")) rises = !line.endsWith(" gauge");
+      if (line.startsWith("# TYPE")) isCounter = !line.endsWith(" gauge");
       const [, name, labels = "", value] = /^(\w+)(?:{(.*)})? (\S+)$/.exec(line) ?? [];
       // The mean event-loop lag is NaN until its next sample, and promtool cannot repeat NaN.
       if (name !== undefined && !Number.isNaN(Number(value)))
         found.set(`${name}{${[`instance="${instance}"`, labels].join(",").replace(/,$/, "")}}`, [
           Number(value),
-          rises,
+          isCounter,
         ]);
     }
   }
@@ -111,17 +111,17 @@ const read = async ({
 };
 
 /** Repeats one minute of events to produce a day of series. */
-const dayOf = async (...events: ((installation: Installation) => void)[]) => {
+const simulateDay = async (...events: ((installation: Installation) => void)[]) => {
   const installation = makeInstallation();
   const before = await read(installation);
   for (const event of events) event(installation);
-  return [...(await read(installation))].map(([series, [value, rises]]) => ({
+  return [...(await read(installation))].map(([series, [value, isCounter]]) => ({
     series,
-    values: rises ? `0+${value - (before.get(series)?.[0] ?? 0)}x1500` : `${value}x1500`,
+    values: isCounter ? `0+${value - (before.get(series)?.[0] ?? 0)}x1500` : `${value}x1500`,
   }));
 };
 
-type InputSeries = Awaited<ReturnType<typeof dayOf>>;
+type InputSeries = Awaited<ReturnType<typeof simulateDay>>;
 
 const east = { cluster: "east", namespace: "fenceline-system" };
 const west = { ...east, cluster: "west" };
@@ -141,8 +141,8 @@ interface Rule {
 const rules = async (): Promise<Rule[]> => parse(await readFile(rulesFile, "utf8")).groups[0].rules;
 
 /** Runs promtool and returns its failures, or an empty string on success. */
-const complaints = async (tests: object): Promise<string> => {
-  const file = path.join(folder, "tests.json");
+const runPromtool = async (tests: object): Promise<string> => {
+  const file = path.join(directory, "tests.json");
   await writeFile(
     file,
     JSON.stringify({
@@ -171,8 +171,8 @@ const only = async (time: string, firing: Partial<Record<AlertName, Record<strin
 
 test("a healthy installation fires no alerts after an hour or a day", async () => {
   expect(
-    await complaints({
-      input_series: await dayOf(calmMinute),
+    await runPromtool({
+      input_series: await simulateDay(recordHealthyMinute),
       alert_rule_test: [...(await only("1h", {})), ...(await only("24h", {}))],
     }),
   ).toBe("");
@@ -182,8 +182,11 @@ test.each(Object.entries(faults))(
   "%s fires alone, and only for the affected installation",
   async (name, [fault, labels = {}]) => {
     expect(
-      await complaints({
-        input_series: [...from(east, await dayOf(calmMinute, fault)), ...from(west, await dayOf(calmMinute))],
+      await runPromtool({
+        input_series: [
+          ...from(east, await simulateDay(recordHealthyMinute, fault)),
+          ...from(west, await simulateDay(recordHealthyMinute)),
+        ],
         alert_rule_test: await only("90m", { [name]: { ...east, ...labels } }),
       }),
     ).toBe("");
@@ -192,8 +195,8 @@ test.each(Object.entries(faults))(
 
 test("FencelineNobodyGranted fires when a free resource is not granted, even without rejected requests", async () => {
   expect(
-    await complaints({
-      input_series: await dayOf(calmMinute, ({ free }) => free.add("shop/orders")),
+    await runPromtool({
+      input_series: await simulateDay(recordHealthyMinute, ({ free }) => free.add("shop/orders")),
       alert_rule_test: await only("90m", { FencelineNobodyGranted: {} }),
     }),
   ).toBe("");
@@ -201,7 +204,7 @@ test("FencelineNobodyGranted fires when a free resource is not granted, even wit
 
 test("FencelineMetricsMissing fires when there are no metrics", async () => {
   expect(
-    await complaints({
+    await runPromtool({
       input_series: [],
       alert_rule_test: await only("30m", { FencelineMetricsMissing: {} }),
     }),
@@ -209,9 +212,9 @@ test("FencelineMetricsMissing fires when there are no metrics", async () => {
 });
 
 test("FencelineMetricsMissing names a silent installation while another one reports", async () => {
-  const day = await dayOf(calmMinute);
+  const day = await simulateDay(recordHealthyMinute);
   expect(
-    await complaints({
+    await runPromtool({
       input_series: [...from(east, day, 10), ...from(west, day)],
       alert_rule_test: await only("30m", { FencelineMetricsMissing: east }),
     }),
@@ -221,8 +224,8 @@ test("FencelineMetricsMissing names a silent installation while another one repo
 test("a rejection rate that is steady for a day fires no alert", async () => {
   const [refusals] = faults.FencelineRefusalsRise;
   expect(
-    await complaints({
-      input_series: await dayOf(calmMinute, refusals),
+    await runPromtool({
+      input_series: await simulateDay(recordHealthyMinute, refusals),
       alert_rule_test: await only("24h", {}),
     }),
   ).toBe("");
@@ -236,10 +239,10 @@ test("each dashboard query returns data for the selected installation only", asy
   );
   expect(queries.length).toBeGreaterThanOrEqual(panels.length);
   expect(
-    await complaints({
+    await runPromtool({
       input_series: from(
         east,
-        await dayOf(calmMinute, lost, ...Object.values(faults).map(([fault]) => fault)),
+        await simulateDay(recordHealthyMinute, lost, ...Object.values(faults).map(([fault]) => fault)),
       ),
       // The quantile of an empty histogram is a NaN sample, which `>= 0` filters out.
       promql_expr_test: [east, west, { ...east, namespace: "other" }].flatMap((selected) =>

@@ -282,13 +282,13 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
       expect(made).toMatchObject({ status: 201, body: { metadata: { generation: 1 } } });
       expect(made.body.status).toBeUndefined();
 
-      const told = await send(
+      const statusUpdate = await send(
         us,
         "PUT",
         `${path}/status`,
         fencedBody(namespace, "orders", { spec: { suspend: true }, status: holder }, metaOf(made.body)),
       );
-      expect(told).toMatchObject({
+      expect(statusUpdate).toMatchObject({
         status: 200,
         body: { metadata: { generation: 1 }, spec: { suspend: false }, status: holder },
       });
@@ -297,7 +297,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
         admin,
         "PUT",
         path,
-        fencedBody(namespace, "orders", { spec: { suspend: true } }, metaOf(told.body)),
+        fencedBody(namespace, "orders", { spec: { suspend: true } }, metaOf(statusUpdate.body)),
       );
       expect(changed).toMatchObject({
         status: 200,
@@ -323,7 +323,7 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
         us,
         "PUT",
         `${path}/status`,
-        fencedBody(namespace, "orders", { status: { waiters: 5 } }, metaOf(told.body)),
+        fencedBody(namespace, "orders", { status: { waiters: 5 } }, metaOf(statusUpdate.body)),
       );
       expect(stale).toMatchObject({ status: 409, reason: "Conflict" });
     });

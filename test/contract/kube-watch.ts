@@ -29,7 +29,7 @@ const watchAll = async (api: Transport, namespace: string, query: string): Promi
 
 const holderOf = ({ spec }: Loose) => JSON.stringify(spec?.["holderIdentity"]).replaceAll('"', "");
 
-const told = (events: Event[]) =>
+const summarize = (events: Event[]) =>
   events
     .filter(({ type }) => type !== "BOOKMARK")
     .map(({ type, object }) => `${type} ${object.metadata?.name} ${holderOf(object)}`);
@@ -66,7 +66,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       await remove("a");
       await create("a", "third");
       const events = await watching;
-      expect(told(events)).toEqual([
+      expect(summarize(events)).toEqual([
         "ADDED a first",
         "MODIFIED a second",
         "DELETED a second",
@@ -85,7 +85,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       await create("a");
       await change("a", { spec: { holderIdentity: "second" } });
       const events = await watchAll(admin, here, `resourceVersion=${from}&timeoutSeconds=2`);
-      expect(told(events)).toEqual(["ADDED a first", "MODIFIED a second"]);
+      expect(summarize(events)).toEqual(["ADDED a first", "MODIFIED a second"]);
     });
 
     it("start with existing objects when no resourceVersion is given", async () => {
@@ -93,7 +93,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       await create("a");
       await create("b");
       const events = await watchAll(admin, here, "timeoutSeconds=2");
-      expect(told(events).toSorted()).toEqual(["ADDED a first", "ADDED b first"]);
+      expect(summarize(events).toSorted()).toEqual(["ADDED a first", "ADDED b first"]);
     });
 
     it("report objects that start or stop matching the selector", async () => {
@@ -108,7 +108,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
         here,
         `resourceVersion=${from}&labelSelector=ours&timeoutSeconds=2`,
       );
-      expect(told(events)).toEqual(["ADDED b first", "ADDED a first", "DELETED b first"]);
+      expect(summarize(events)).toEqual(["ADDED b first", "ADDED a first", "DELETED b first"]);
     });
 
     it("send a requested bookmark before timing out", async () => {
@@ -126,7 +126,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       const { metadata } = asked.at(-1)?.object ?? {};
       expect(BigInt(metadata?.resourceVersion ?? "0")).toBeGreaterThanOrEqual(BigInt(from));
       expect(metadata?.name).toBeUndefined();
-      expect(told(await watchAll(admin, here, `resourceVersion=${from}&timeoutSeconds=3`))).toEqual([]);
+      expect(summarize(await watchAll(admin, here, `resourceVersion=${from}&timeoutSeconds=3`))).toEqual([]);
     });
 
     it("deliver no events from a future resourceVersion", async () => {
@@ -138,7 +138,7 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
         `resourceVersion=${now + 1_000_000}&timeoutSeconds=3&allowWatchBookmarks=true`,
       );
       await create("a");
-      expect(told(await watching)).toEqual([]);
+      expect(summarize(await watching)).toEqual([]);
     });
   });
 

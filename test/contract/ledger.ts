@@ -1,6 +1,6 @@
 /** The contract for every Ledger implementation. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { askToSend, type Effect, endSend } from "../../src/core/effect.ts";
+import { decideSend, type Effect, endSend } from "../../src/core/effect.ts";
 import type { Token } from "../../src/core/token.ts";
 import type { EffectName, Ledger, Write } from "../../src/ledger/port.ts";
 
@@ -14,7 +14,7 @@ export interface LedgerHarness {
 const t = (value: number): Token => BigInt(value) as Token;
 
 const sending = (token: number, from?: Effect<unknown>, again = false): Effect<unknown> => {
-  const asked = askToSend(from, {
+  const asked = decideSend(from, {
     token: t(token),
     sender: `sender-${token}`,
     digest: "d",

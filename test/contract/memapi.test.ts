@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import type { Transport } from "../../src/kube/types.ts";
 import { makeFakeClock, makeFakeRandom, settle } from "../support/clock.ts";
 import {
-  answered,
-  answerLost,
+  respondWithStatus,
+  responseLost,
   delayed,
   makeBarrier,
   notConnected,
@@ -33,7 +33,7 @@ describe("request faults", () => {
   const lost: [string, Fault, boolean, string[]][] = [
     ["no connection", notConnected, false, []],
     ["the request is lost", requestLost, true, []],
-    ["the response is lost", answerLost, true, ["a"]],
+    ["the response is lost", responseLost, true, ["a"]],
   ];
   it.each(lost)("%s", async (_name, fault, sent, there) => {
     const { api, one } = await start();
@@ -45,7 +45,7 @@ describe("request faults", () => {
 
   it("returns an injected error without applying the request", async () => {
     const { api, one } = await start();
-    api.fault({ verb: "post" }, answered("TooManyRequests", { retryAfterSeconds: 3 }));
+    api.fault({ verb: "post" }, respondWithStatus("TooManyRequests", { retryAfterSeconds: 3 }));
     expect(await create(one, "a")).toMatchObject({ status: 429, reason: "TooManyRequests" });
     expect(await names(one)).toEqual([]);
   });
@@ -110,9 +110,9 @@ describe("partition and outage", () => {
       },
       stop.signal,
     );
-    const heard: string[] = [];
+    const received: string[] = [];
     const listening = (async () => {
-      for await (const line of watch.lines) heard.push(line);
+      for await (const line of watch.lines) received.push(line);
     })().catch(() => {});
     one.partition();
     const asking = names(one).then(
@@ -122,7 +122,7 @@ describe("partition and outage", () => {
     expect((await create(admin, "a")).status).toBe(201);
     await clock.advance(60_000);
     expect(await asking).toMatchObject({ sent: true });
-    expect(heard).toEqual([]);
+    expect(received).toEqual([]);
     one.heal();
     expect(await names(one)).toEqual(["a"]);
     expect(api.watches.count("one")).toBe(1);

@@ -20,7 +20,7 @@ export type Flake = "answer-lost" | "request-lost" | "conflict";
 /** A client whose next `times` writes fail with `fault`. */
 const flakyClient = (client: KubeClient, fault: Flake, times: number): KubeClient => {
   let left = times;
-  const spoiled = async <T>(write: () => Promise<WriteResult<T>>): Promise<WriteResult<T>> => {
+  const withFault = async <T>(write: () => Promise<WriteResult<T>>): Promise<WriteResult<T>> => {
     if (left <= 0) return write();
     left -= 1;
     if (fault === "answer-lost") await write();
@@ -30,9 +30,9 @@ const flakyClient = (client: KubeClient, fault: Flake, times: number): KubeClien
   };
   return {
     ...client,
-    create: (kind, draft, signal) => spoiled(() => client.create(kind, draft, signal)),
-    update: (kind, draft, signal) => spoiled(() => client.update(kind, draft, signal)),
-    updateStatus: (kind, draft, signal) => spoiled(() => client.updateStatus(kind, draft, signal)),
+    create: (kind, draft, signal) => withFault(() => client.create(kind, draft, signal)),
+    update: (kind, draft, signal) => withFault(() => client.update(kind, draft, signal)),
+    updateStatus: (kind, draft, signal) => withFault(() => client.updateStatus(kind, draft, signal)),
   };
 };
 

@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { removedLine, rules, wholeLine } from "../harness/model-checker/page.ts";
+import { removalRow, rules, scenarioRow } from "../harness/model-checker/page.ts";
 import { removals, scenarios } from "../harness/model-checker/scenarios.ts";
 import { check, modelFile } from "../harness/model-checker/spin.ts";
 
@@ -15,7 +15,7 @@ describe("with all rules", () => {
     const verdict = await check(long ? scenario.bounds : scenario.quick, { quick: !long });
     expect(verdict.broken).toBeUndefined();
     expect(verdict.states).toBeGreaterThan(10_000);
-    expect(published).toContain(long ? wholeLine(scenario, verdict) : scenario.name);
+    expect(published).toContain(long ? scenarioRow(scenario, verdict) : scenario.name);
   });
 });
 
@@ -25,7 +25,7 @@ describe("without a rule", () => {
     "finds the documented violation: $rule",
     async (removal) => {
       const verdict = await check(removal.bounds, { removed: removal.rule, search: removal.search });
-      expect(published).toContain(removedLine(removal, says.get(removal.rule) ?? "", verdict));
+      expect(published).toContain(removalRow(removal, says.get(removal.rule) ?? "", verdict));
     },
   );
 

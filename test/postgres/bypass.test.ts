@@ -3,9 +3,13 @@ import { guardTables } from "../../src/boundary/postgres/install.ts";
 import { migrations } from "../../src/postgres/migrations.ts";
 import { migrate } from "../../src/postgres/schema.ts";
 import { dropDdlGuard } from "../../src/postgres/schema/ddl-guard.ts";
-import { changedFunction, changedFunctions, restored } from "../../src/postgres/schema/functions.ts";
+import {
+  changedFunction,
+  changedFunctions,
+  restoreFunctionSql,
+} from "../../src/postgres/schema/functions.ts";
 import { type Bypass, bypasses, findBypasses } from "../../src/postgres/statements/bypasses.ts";
-import { type RowImport, rowImports, type Seen } from "../support/postgres/row-imports.ts";
+import { type RowImport, rowImports, type ImportResult } from "../support/postgres/row-imports.ts";
 import { runProgram } from "../harness/postgres-servers/lab.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { type FencedDatabase, fencedDatabase, stateOf } from "../support/postgres/world.ts";
@@ -149,7 +153,7 @@ const openedIn = async (fenced: FencedDatabase, bypass: OwnerBypass): Promise<Op
     const found = await look();
     // Repair functions as `guard install` does.
     for (const change of (await fenced.admin.query(changedFunctions(migrations))).rows)
-      await fenced.admin.query(restored(migrations, changedFunction.parse(change)));
+      await fenced.admin.query(restoreFunctionSql(migrations, changedFunction.parse(change)));
     for (const { closeWith } of found.filter(({ state: is }) => is === "open"))
       await fenced.admin.query(closeWith);
     return { found, left: stillOpen(await look()) };
@@ -170,9 +174,9 @@ const open = ({ found }: Opened): string[] =>
 
 test.for(ownerBypasses)("$name is detected and closed, or rejected by the DDL guard", async (bypass) => {
   const found = await opened(bypass);
-  expect(open(found.plain)).toEqual(bypass.doors);
+  expect(open(found.plain)).toEqual(bypass.reportedKinds);
   expect(found.plain.found).toContainEqual(expect.objectContaining({ kind: "ddl", state: "warning" }));
-  expect(open(found.kept)).toEqual(bypass.kept ? ["42501"] : bypass.doors);
+  expect(open(found.kept)).toEqual(bypass.blockedByDdlGuard ? ["42501"] : bypass.reportedKinds);
   expect([found.plain.left, found.kept.left]).toEqual([[], []]);
 });
 
@@ -180,7 +184,7 @@ test("reinstalling closes every bypass caused by damage to the guard", async () 
   await using fenced = await fencedDatabase(server);
   const { admin, name } = fenced;
   await admin.query(`${dropDdlGuard}; grant create on schema public to owner`);
-  const own = ownerBypasses.filter(({ doors: kinds }) =>
+  const own = ownerBypasses.filter(({ reportedKinds: kinds }) =>
     kinds.some((kind) => ["trigger", "swapped", "function"].includes(kind)),
   );
   const prepared: Names[] = [];
@@ -234,7 +238,7 @@ const plainNames = (text: string): string =>
 
 const answer = (state: string | undefined): string => (state === "00000" ? "written" : `\`${state}\``);
 
-const after = ({ landed, doors }: Seen): string => {
+const after = ({ landed, doors }: ImportResult): string => {
   const [door] = doors;
   if (door !== undefined)
     return `reported as ${door.kind} (${door.state}). Fix: \`${plainNames(door.closeWith)}\``;

@@ -5,11 +5,11 @@ import { Client } from "pg";
 import { afterEach, beforeEach, expect, inject, test } from "vitest";
 import { acquire, connect } from "../../src/client/holding.ts";
 import { startPostgres } from "../../src/dev/postgres.ts";
-import { machineFolders } from "../../src/dev/programs.ts";
+import { listBinDirectories } from "../../src/dev/programs.ts";
 import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
 import { findDev } from "../../src/runtime/dev-server.ts";
 import { startServer } from "../harness/postgres-servers/server.ts";
-import { endAll, fenceline } from "../unit/cli/fenceline.ts";
+import { killAllRuns, fenceline } from "../unit/cli/fenceline.ts";
 import { cli } from "../unit/cli/in-process.ts";
 
 const timeout = 120_000;
@@ -18,7 +18,7 @@ beforeEach(async () => {
   home = await mkdtemp(path.join(inject("postgres").folder, "home-"));
   await chmod(home, 0o755);
 });
-afterEach(endAll);
+afterEach(killAllRuns);
 
 const startDev = async (flags: string[], stdin = "") => {
   const run = fenceline(["dev", ...flags], { HOME: home }, ["env"]);
@@ -105,7 +105,7 @@ test.each(["a new database", "data kept by a version that handed out the superus
     const keep = path.join(home, "kept");
     const create = "create table if not exists orders (id int)";
     if (data !== "a new database") {
-      const folders = machineFolders(process.env["PATH"]);
+      const folders = listBinDirectories(process.env["PATH"]);
       const old = await startPostgres({
         folders,
         from: [import.meta.dirname],

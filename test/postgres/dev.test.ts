@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, inject, test } from "vitest";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { startDevGateway } from "../support/gateway/dev.ts";
 import { startUpstream } from "../support/gateway/upstream.ts";
-import { endAll, fenceline } from "../unit/cli/fenceline.ts";
+import { killAllRuns, fenceline } from "../unit/cli/fenceline.ts";
 
 let server: PostgresServer;
 let home: string;
@@ -15,7 +15,7 @@ beforeAll(async () => {
   home = await mkdtemp(path.join(tmpdir(), "fenceline-dev-"));
 });
 afterAll(async () => {
-  endAll();
+  killAllRuns();
   await rm(home, { recursive: true, force: true });
   await server[Symbol.asyncDispose]();
 });

@@ -40,7 +40,7 @@ const table = async (columns = "id int, v text") => {
   return { name, text, resource: `shop/guard-${tables}` };
 };
 
-const openDoors = async (resource: string, wanted: Parameters<typeof findBypasses>[2] = []) =>
+const listBypasses = async (resource: string, wanted: Parameters<typeof findBypasses>[2] = []) =>
   (await findBypasses(issuer, resource, wanted)).filter(({ kind }) => kind !== "storage");
 
 const refusal = async (statement: Promise<unknown>) => {
@@ -171,10 +171,10 @@ describe("guarding as the table owner", () => {
     await db.admin.query("alter event trigger fenceline_ddl disable");
     await db.admin.query(`alter table ${text} disable trigger user`);
     await db.admin.query("alter event trigger fenceline_ddl enable always");
-    const found = await openDoors(resource);
+    const found = await listBypasses(resource);
     expect(found.map(({ kind }) => kind)).toEqual(["trigger", "trigger"]);
     await db.admin.query(found[0]?.closeWith ?? "");
-    expect(await openDoors(resource)).toEqual([]);
+    expect(await listBypasses(resource)).toEqual([]);
   });
 
   test("a table belongs to one resource, and a resource can have several tables", async () => {
@@ -258,7 +258,7 @@ describe("the DDL guard", () => {
       "create table shop.elsewhere (id int); alter table shop.elsewhere alter id type bigint using 1; drop table shop.elsewhere",
     ])
       expect([statement, await stateOf(db.admin.query(statement))]).toEqual([statement, "00000"]);
-    expect(await openDoors(resource)).toEqual([]);
+    expect(await listBypasses(resource)).toEqual([]);
   });
 
   test("allows blocked DDL between unguard and guard", async () => {
@@ -270,7 +270,7 @@ describe("the DDL guard", () => {
     expect(await stateOf(owner.query(change))).toBe("42501");
     const whole = `begin; select fenceline.unguard('${text}'); ${change}; select fenceline.guard('${text}', '${resource}'); commit`;
     expect(await stateOf(owner.query(whole))).toBe("00000");
-    expect(await openDoors(resource)).toEqual([]);
+    expect(await listBypasses(resource)).toEqual([]);
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
   });
 
@@ -283,7 +283,7 @@ describe("the DDL guard", () => {
     expect(await stateOf(db.admin.query("alter schema shop rename to other"))).toBe("42501");
     await owner.query("set quote_all_identifiers = on");
     expect(await stateOf(owner.query(`alter table ${text} add column more int`))).toBe("00000");
-    expect(await openDoors(resource)).toEqual([expect.objectContaining({ kind: "issuer" })]);
+    expect(await listBypasses(resource)).toEqual([expect.objectContaining({ kind: "issuer" })]);
   });
 
   test("never runs code controlled by fenceline_owner as a superuser", async () => {
@@ -337,7 +337,7 @@ describe("the DDL guard", () => {
     const other = await table();
     await db.admin.query(`insert into fenceline.mark (resource) values ('${resource}');
       insert into fenceline.guarded (relation, name, resource) values ('${text}', 'shop.gone', '${resource}')`);
-    const [found, ...others] = (await openDoors(resource)).filter(({ state }) => state === "open");
+    const [found, ...others] = (await listBypasses(resource)).filter(({ state }) => state === "open");
     expect([found?.door, others]).toEqual(["shop.gone, which was guarded, was dropped", []]);
     for (const statement of [
       `alter table ${text} alter v type varchar(9) using 'x'`,
@@ -346,7 +346,7 @@ describe("the DDL guard", () => {
       `select fenceline.guard('${text}', '${other.resource}')`,
     ])
       expect([statement, await stateOf(db.admin.query(statement))]).toEqual([statement, "00000"]);
-    expect((await openDoors(other.resource)).filter(({ state }) => state === "open")).toEqual([]);
+    expect((await listBypasses(other.resource)).filter(({ state }) => state === "open")).toEqual([]);
   });
 
   test("protects the partitions of a guarded table", async () => {
@@ -366,7 +366,7 @@ describe("the DDL guard", () => {
       expect([statement, await stateOf(owner.query(statement))]).toEqual([statement, "42501"]);
     const whole = `begin; select fenceline.unguard('${text}'); drop table ${part}; select fenceline.guard('${text}', '${resource}'); commit`;
     expect(await stateOf(owner.query(whole))).toBe("00000");
-    expect(await openDoors(resource)).toEqual([]);
+    expect(await listBypasses(resource)).toEqual([]);
   });
 });
 
@@ -376,7 +376,7 @@ describe("bypasses", () => {
     const other = await table();
     await admin.run(guardTable(other.name, resource));
     await db.advance(resource, 1);
-    const found = await openDoors(resource, [name, other.name]);
+    const found = await listBypasses(resource, [name, other.name]);
     expect(found).toEqual([
       {
         kind: "unguarded",
@@ -386,8 +386,8 @@ describe("bypasses", () => {
       },
     ]);
     await db.admin.query(found[0]?.closeWith ?? "");
-    expect(await openDoors(resource, [name, other.name])).toEqual([]);
-    expect(await openDoors(resource, [{ schema: "public", name: "shop.orders" }])).toEqual([
+    expect(await listBypasses(resource, [name, other.name])).toEqual([]);
+    expect(await listBypasses(resource, [{ schema: "public", name: "shop.orders" }])).toEqual([
       expect.objectContaining({ state: "open", door: 'there is no table public."shop.orders"' }),
     ]);
   });
@@ -398,7 +398,7 @@ describe("bypasses", () => {
     await db.advance("shop/far", 1);
     await db.admin.query(`create extension postgres_fdw; create server away foreign data wrapper postgres_fdw;
       create foreign table shop.away partition of shop.far for values from (0) to (9) server away`);
-    const found = await openDoors("shop/far");
+    const found = await listBypasses("shop/far");
     expect(found).toEqual([expect.objectContaining({ kind: "foreign", state: "open" })]);
     expect(await refusal(admin.run(guardTable({ schema: "shop", name: "far" }, "shop/far")))).toBe("42809");
   });
@@ -409,11 +409,11 @@ describe("bypasses", () => {
     await db.advance(resource, 42);
     await db.admin.query("revoke usage on schema shop from fenceline_prober");
     expect((await issuer.run(probe(resource))).some(refuses)).toBe(false);
-    let [found] = await openDoors(resource);
+    let [found] = await listBypasses(resource);
     expect(found).toMatchObject({ kind: "probe", state: "warning" });
     await db.admin.query(found?.closeWith ?? "");
     await db.admin.query(`revoke update on ${text} from fenceline_prober`);
-    [found] = await openDoors(resource);
+    [found] = await listBypasses(resource);
     expect(found).toMatchObject({ kind: "probe" });
     await db.admin.query(found?.closeWith ?? "");
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
@@ -425,13 +425,13 @@ describe("bypasses", () => {
     await db.advance(resource, 42);
     await db.admin.query(`alter table ${text} drop column id, drop column v, add column w int`);
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
-    expect(await openDoors(resource)).toEqual([]);
+    expect(await listBypasses(resource)).toEqual([]);
   });
 
   test("warns when a resource has no issuer", async () => {
     const { name, resource } = await table();
     await admin.run(guardTable(name, resource));
-    expect(await openDoors(resource)).toEqual([
+    expect(await listBypasses(resource)).toEqual([
       expect.objectContaining({ kind: "issuer", state: "warning" }),
     ]);
   });
@@ -441,7 +441,7 @@ describe("bypasses", () => {
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
     await db.admin.query("alter function fenceline.enter(text, bigint) set search_path = public");
-    const found = await openDoors(resource);
+    const found = await listBypasses(resource);
     expect(found).toEqual([
       expect.objectContaining({
         kind: "function",
@@ -450,7 +450,7 @@ describe("bypasses", () => {
       }),
     ]);
     await migrate(db.open("postgres"));
-    expect(await openDoors(resource)).toEqual([]);
+    expect(await listBypasses(resource)).toEqual([]);
   });
 });
 

@@ -11,15 +11,15 @@ import { issuerName, openServer, stateOf } from "../support/postgres/world.ts";
 import { cli } from "../unit/cli/in-process.ts";
 
 /** The kinds of role that install the guard. Only the first is a superuser. */
-const people = [
+const installerKinds = [
   "superuser",
   "owner with CREATEROLE",
   "login with CREATEROLE and CREATE",
   "owner without CREATEROLE",
 ] as const;
-type Person = (typeof people)[number];
+type InstallerKind = (typeof installerKinds)[number];
 
-const logins: Record<Person, string> = {
+const logins: Record<InstallerKind, string> = {
   superuser: "postgres",
   "owner with CREATEROLE": "dba",
   "login with CREATEROLE and CREATE": "dba",
@@ -35,10 +35,10 @@ interface World extends Place {
   guard: (login: string, ...args: string[]) => Promise<{ code: number; stdout: string; stderr: string }>;
 }
 
-type Ground = Pick<Place, "server" | "folder">;
+type TestHost = Pick<Place, "server" | "folder">;
 
-const worldOf = async (
-  { server, folder }: Ground,
+const createWorld = async (
+  { server, folder }: TestHost,
   setup: (database: string) => string,
   template = "template1",
 ): Promise<World> => {
@@ -115,9 +115,9 @@ const expectRemoved = async (world: World, login: string, tables: readonly strin
   expect(await world.admin("select from pg_namespace where nspname = 'fenceline'")).toEqual([]);
 };
 
-const byPerson = async (major: Major, place: Ground, person: Person): Promise<string> => {
+const testInstaller = async (major: Major, place: TestHost, person: InstallerKind): Promise<string> => {
   const login = logins[person];
-  const world = await worldOf(place, (database) =>
+  const world = await createWorld(place, (database) =>
     person === "login with CREATEROLE and CREATE"
       ? `grant create on database ${database} to ${login}; grant create on schema public to ${login}; ${tablesOf(login)}`
       : `alter database ${database} owner to ${login}; ${tablesOf(login)}`,
@@ -145,8 +145,8 @@ const byPerson = async (major: Major, place: Ground, person: Person): Promise<st
 };
 
 /** An owner can unguard its tables while the superuser keeps the schema and the high-water marks. */
-const byOwner = async (place: Ground, change: string): Promise<string> => {
-  const world = await worldOf(
+const byOwner = async (place: TestHost, change: string): Promise<string> => {
+  const world = await createWorld(
     place,
     (database) => `alter database ${database} owner to shop; ${tablesOf("shop")}`,
   );
@@ -170,9 +170,9 @@ const dropRoles = `do $$ declare name text; begin
   end loop; end $$`;
 
 /** Creates the restore source on PostgreSQL 15, which is older than most targets. */
-const sourceOf = async (ground: Ground, from: Restore["from"]): Promise<World> => {
+const sourceOf = async (ground: TestHost, from: Restore["from"]): Promise<World> => {
   const login = from === "guarded by an owner" ? "dba" : "postgres";
-  const world = await worldOf(
+  const world = await createWorld(
     ground,
     (database) => `alter database ${database} owner to ${login}; ${tablesOf(login)}`,
   );
@@ -189,7 +189,7 @@ const sourceOf = async (ground: Ground, from: Restore["from"]): Promise<World> =
 /** Runs the fixes that `verify` prints, verbatim and as the restoring role, in a copy of the database. */
 const expectPrintedRepair = async (world: World, login: string, tables: readonly string[]): Promise<void> => {
   const owned = (database: string) => `alter database ${database} owner to ${login}`;
-  const copy = await worldOf(world, owned, world.database);
+  const copy = await createWorld(world, owned, world.database);
   for (const table of tables) {
     const verify = () => copy.guard(login, "verify", "--table", table, "--resource", `shop/${table}`);
     const { commands, sql } = printedRepair(await verify());
@@ -203,10 +203,10 @@ const expectPrintedRepair = async (world: World, login: string, tables: readonly
 
 const byRestore = async (
   source: Place,
-  ground: Ground,
+  ground: TestHost,
   { run, by, needs, alone, beside }: Restore,
 ): Promise<string> => {
-  const world = await worldOf(ground, (database) => `alter database ${database} owner to ${by}`);
+  const world = await createWorld(ground, (database) => `alter database ${database} owner to ${by}`);
   if (beside) expect(await world.guard(by, "install")).toMatchObject({ code: 0 });
   await run(source, world, by);
   const arrived = alone ? (["orders"] as const) : resources;
@@ -250,7 +250,7 @@ const sources = ["guarded by a superuser", "guarded by an owner", "guarded by ve
 interface Cell {
   major: Major;
   way: string;
-  run: (ground: Ground, from: ReadonlyMap<string, Place>) => Promise<string>;
+  run: (ground: TestHost, from: ReadonlyMap<string, Place>) => Promise<string>;
 }
 
 /** Changes that let a table owner remove a guard that a superuser installed. */
@@ -261,22 +261,22 @@ const removals = {
 };
 
 const cells: readonly Cell[] = majors.flatMap((major) => [
-  ...people.map((person) => ({
+  ...installerKinds.map((person) => ({
     major,
     way: `${person} installs it`,
-    run: (ground: Ground) => byPerson(major, ground, person),
+    run: (ground: TestHost) => testInstaller(major, ground, person),
   })),
   ...(major === 14 || major === 18 ? Object.entries(removals) : []).map(([way, change]) => ({
     major,
     way,
-    run: (ground: Ground) => byOwner(ground, change),
+    run: (ground: TestHost) => byOwner(ground, change),
   })),
   ...restores
     .filter(({ into }) => into.includes(major))
     .map((restore) => ({
       major,
       way: restore.way,
-      run: (ground: Ground, from: ReadonlyMap<string, Place>) => {
+      run: (ground: TestHost, from: ReadonlyMap<string, Place>) => {
         const source = from.get(restore.from);
         if (source === undefined) throw new Error(`no database is ${restore.from}`);
         return byRestore(source, restore.here ? source : ground, restore);
@@ -288,7 +288,7 @@ const stack = new AsyncDisposableStack();
 /** Roles are server-wide, so cases run sequentially on each server. */
 const ran = new Map<Cell, Promise<string>>();
 
-const startGround = async (major: Major): Promise<Ground> => {
+const startHost = async (major: Major): Promise<TestHost> => {
   const lab = major === 15 ? inject("postgres") : stack.use(await makeLab(programsOf(major)));
   const server = stack.use(await startServer(lab));
   await server.admin((client) =>
@@ -299,12 +299,12 @@ const startGround = async (major: Major): Promise<Ground> => {
 };
 
 beforeAll(async () => {
-  const ground = await startGround(15);
+  const ground = await startHost(15);
   const from = new Map<string, Place>();
   for (const source of sources) from.set(source, await sourceOf(ground, source));
   for (const major of majors) {
-    let before: Promise<unknown> = startGround(major);
-    const started = before as Promise<Ground>;
+    let before: Promise<unknown> = startHost(major);
+    const started = before as Promise<TestHost>;
     for (const cell of cells.filter((one) => one.major === major)) {
       const run = before.then(async () => cell.run(await started, from));
       ran.set(cell, run);

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, inject, test } from "vitest";
 import type { Client } from "pg";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
-import { isolationLevels, stress, stressed, without } from "../support/postgres/stress.ts";
+import { isolationLevels, stress, createStressTables, without } from "../support/postgres/stress.ts";
 import { type FencedDatabase, fencedDatabase, issuerName, stateOf } from "../support/postgres/world.ts";
 
 let server: PostgresServer;
@@ -23,7 +23,7 @@ const ownGate = [/perform pg_advisory_xact_lock\(\d+, hashtext\(\$1\)\);/, ""] a
 describe("no lower token commits after an advance returns", () => {
   test.for(isolationLevels)("at %s", { timeout }, async (isolation) => {
     await using db = await fencedDatabase(server);
-    const result = await stress(db, await stressed(db), { isolation, forMs });
+    const result = await stress(db, await createStressTables(db), { isolation, forMs });
     expect(result).toMatchObject({ violations: 0 });
     expect(Object.keys(result.refusals).filter((state) => !["FNC01", "40001"].includes(state))).toEqual([]);
     expect(result.refusals["FNC01"]).toBeGreaterThan(0);
@@ -33,7 +33,7 @@ describe("no lower token commits after an advance returns", () => {
   test("when an administrator raises the high-water mark with UPDATE", { timeout }, async () => {
     await using db = await fencedDatabase(server);
     const options = { isolation: "repeatable read", forMs, byHand: true, writers: 3 } as const;
-    expect(await stress(db, await stressed(db), options)).toMatchObject({ violations: 0 });
+    expect(await stress(db, await createStressTables(db), options)).toMatchObject({ violations: 0 });
   });
 });
 
@@ -43,7 +43,7 @@ describe("the same harness finds a stale write without", () => {
 
   test("the guard", { timeout: 120_000 }, async () => {
     await using db = await fencedDatabase(server);
-    const guarded = await stressed(db);
+    const guarded = await createStressTables(db);
     await db.admin.query(`select fenceline.unguard('${guarded.table}_log')`);
     await without(db, { enter: [[/begin/, "begin return true;"]] });
     expect(await stress(db, guarded, { ...search, isolation: "read committed" })).toMatchObject(found);
@@ -51,7 +51,7 @@ describe("the same harness finds a stale write without", () => {
 
   test("any lock on the high-water mark", { timeout: 120_000 }, async () => {
     await using db = await fencedDatabase(server);
-    const guarded = await stressed(db);
+    const guarded = await createStressTables(db);
     await without(db, {
       enter: [sharedGate, rowLock],
       enter_slowly: [slowGate, rowLock],
@@ -63,7 +63,7 @@ describe("the same harness finds a stale write without", () => {
 
   test("the row lock, above READ COMMITTED", { timeout: 120_000 }, async () => {
     await using db = await fencedDatabase(server);
-    const guarded = await stressed(db);
+    const guarded = await createStressTables(db);
     await without(db, {
       enter: [rowLock],
       enter_slowly: [rowLock],
@@ -75,7 +75,7 @@ describe("the same harness finds a stale write without", () => {
 
   test("FOR SHARE, using FOR KEY SHARE instead", { timeout: 120_000 }, async () => {
     await using db = await fencedDatabase(server);
-    const guarded = await stressed(db);
+    const guarded = await createStressTables(db);
     const weaker = [/ for share/, " for key share"] as const;
     await without(db, { enter: [weaker], enter_slowly: [weaker], judge: [weaker], judge_slowly: [weaker] });
     const options = { ...search, isolation: "repeatable read", byHand: true, writers: 3 } as const;
@@ -85,7 +85,7 @@ describe("the same harness finds a stale write without", () => {
 
 describe("an active previous holder cannot starve an advance", () => {
   /** Counts the overlapping transactions that two connections can start after an advance begins to wait. */
-  const turns = async (db: FencedDatabase, most: number): Promise<number> => {
+  const turns = async (db: FencedDatabase, maxTurns: number): Promise<number> => {
     const { resource } = await db.guarded(9);
     let [inside, next] = [await db.as("worker"), await db.as("worker")];
     const issuer = await db.as("postgres");
@@ -104,7 +104,7 @@ describe("an active previous holder cannot starve an advance", () => {
       )
       .toBe(1);
     let taken = 0;
-    while (taken < most && (await enter(next)) === "00000") {
+    while (taken < maxTurns && (await enter(next)) === "00000") {
       await inside.query("commit");
       [inside, next] = [next, inside];
       taken += 1;

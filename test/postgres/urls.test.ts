@@ -95,7 +95,7 @@ afterAll(async () => {
 });
 
 /** Reports the session's role, database, transport and statement timeout. */
-const question = `select concat_ws(' ', current_user, current_database(), coalesce(inet_server_port()::text, 'socket'),
+const sessionQuery = `select concat_ws(' ', current_user, current_database(), coalesce(inet_server_port()::text, 'socket'),
   (select case when ssl then 'tls' else 'plain' end from pg_stat_ssl where pid = pg_backend_pid()),
   current_setting('statement_timeout')) as answer`;
 
@@ -108,24 +108,24 @@ const filled = (text: string): string =>
 
 type Variables = Record<string, string>;
 
-const psqlSays = (url: string, env: Variables): Promise<string> =>
+const queryWithPsql = (url: string, env: Variables): Promise<string> =>
   new Promise((resolve) => {
     execFile(
       join(serverPrograms(), "psql"),
-      ["-XAtwc", question, ...(url === "" ? [] : ["-d", url])],
+      ["-XAtwc", sessionQuery, ...(url === "" ? [] : ["-d", url])],
       { env: { PATH: process.env["PATH"], ...env }, cwd: folder },
       (error, stdout) => resolve(error === null ? stdout.trim() : "refused"),
     );
   });
 
-const weSay = async (url: string, env: Variables): Promise<string> => {
+const queryWithFenceline = async (url: string, env: Variables): Promise<string> => {
   // The driver also reads the environment.
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
   try {
     const parsed = parseDatabaseUrl(url, undefined, env);
     if (!parsed.ok) return "refused";
     const database = await openFirst([parsed.address, ...parsed.others], systemClock);
-    const [row] = await database.run({ text: question, row: z.object({ answer: z.string() }) });
+    const [row] = await database.run({ text: sessionQuery, row: z.object({ answer: z.string() }) });
     await database.end();
     return row?.answer ?? "";
   } catch (error) {
@@ -217,8 +217,8 @@ describe("matches psql", () => {
     const variables = Object.fromEntries(
       Object.entries({ HOME: "FOLDER", ...env }).map(([name, value]) => [name, filled(value)]),
     );
-    const theirs = await psqlSays(filled(url), variables);
-    expect(await weSay(filled(url), variables)).toBe(theirs);
+    const theirs = await queryWithPsql(filled(url), variables);
+    expect(await queryWithFenceline(filled(url), variables)).toBe(theirs);
   });
 });
 

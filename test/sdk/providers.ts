@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { ServerResponse } from "node:http";
 import { gzipSync } from "node:zlib";
-import { type Arrived, startUpstream } from "../support/gateway/upstream.ts";
+import { type RecordedRequest, startUpstream } from "../support/gateway/upstream.ts";
 
 type Reply = [status: number, body: unknown, headers?: Record<string, string>];
 
@@ -78,7 +78,7 @@ export const apis = {
   },
 } satisfies Record<string, ProviderApi>;
 
-const orderOf = ({ body }: Arrived): string => /order-[a-z-]+/.exec(body)?.[0] ?? "";
+const orderOf = ({ body }: RecordedRequest): string => /order-[a-z-]+/.exec(body)?.[0] ?? "";
 
 const pageAt = (api: ProviderApi, url: URL): Reply => {
   const after = /after=item-(\d)/.exec(url.search)?.[1] ?? 0;
@@ -86,7 +86,7 @@ const pageAt = (api: ProviderApi, url: URL): Reply => {
   return api.page(`item-${page}`, page < 3 ? new URL(`?page=${page + 1}`, url) : undefined);
 };
 
-const send = (request: Arrived, response: ServerResponse, [status, body, headers]: Reply): void => {
+const send = (request: RecordedRequest, response: ServerResponse, [status, body, headers]: Reply): void => {
   const text = JSON.stringify(body);
   const gzip = request.headers["accept-encoding"]?.includes("gzip") === true;
   response.writeHead(status, {
@@ -107,7 +107,7 @@ export const startProvider = async (api: ProviderApi) => {
     created: created.filter((object) => object.order === order).length,
   });
 
-  const create = (request: Arrived, response: ServerResponse): Reply | undefined => {
+  const create = (request: RecordedRequest, response: ServerResponse): Reply | undefined => {
     const order = orderOf(request);
     const isFirst = counts(order).requests === 1;
     if (order.includes("declined")) return api.declined;
@@ -124,7 +124,7 @@ export const startProvider = async (api: ProviderApi) => {
     return void streams.push(response);
   };
 
-  const route = (request: Arrived, response: ServerResponse): Reply | undefined => {
+  const route = (request: RecordedRequest, response: ServerResponse): Reply | undefined => {
     const url = new URL(request.url, upstream.url);
     if (url.pathname === "/v1/oauth2/token")
       return [200, { access_token: "access-token", token_type: "Bearer", expires_in: 3600 }];

@@ -15,10 +15,10 @@ import { type DurableBoundary, makeDurableBoundary } from "./boundary.ts";
 import { makeNetwork, type Network, type Link } from "./network.ts";
 import { makeRecorder } from "./recorder.ts";
 import { type Actor, makeActor, makeTrueTime, trueClock, type TrueTime } from "./time.ts";
-import { limited } from "./transports.ts";
+import { withActorTimeout } from "./transports.ts";
 
 /** A boundary that advances its high-water mark but accepts every write. */
-export const takesAll: typeof makeDurableBoundary = (options, deps) => {
+export const makeUncheckedBoundary: typeof makeDurableBoundary = (options, deps) => {
   const inner = makeDurableBoundary(options, deps);
   const { recorder } = deps;
   return {
@@ -35,8 +35,8 @@ export const takesAll: typeof makeDurableBoundary = (options, deps) => {
 };
 
 /** Simulates a client-side token check that is not atomic with the write. */
-export const tellsAll: typeof makeDurableBoundary = (options, deps) => {
-  const all = takesAll(options, deps);
+export const makeClientCheckedBoundary: typeof makeDurableBoundary = (options, deps) => {
+  const all = makeUncheckedBoundary(options, deps);
   return {
     ...all,
     enter: async (token, attempt) =>
@@ -61,14 +61,20 @@ interface World {
 }
 
 /** Sends one request to an always-available service. */
-const asked = <T>({ network, actor, link }: World, serve: () => Promise<T>): Promise<T> =>
-  limited(actor, 5_000, undefined, network.carry([link], undefined, serve), () => new Error("no answer"));
+const sendRequest = <T>({ network, actor, link }: World, serve: () => Promise<T>): Promise<T> =>
+  withActorTimeout(
+    actor,
+    5_000,
+    undefined,
+    network.carry([link], undefined, serve),
+    () => new Error("no answer"),
+  );
 
 /** Retries until the request succeeds. */
-const insisting = async <T>(world: World, serve: () => Promise<T>): Promise<T> => {
+const retryForever = async <T>(world: World, serve: () => Promise<T>): Promise<T> => {
   for (;;)
     try {
-      return await asked(world, serve);
+      return await sendRequest(world, serve);
     } catch {
       await world.actor.clock.sleep(200);
     }
@@ -92,7 +98,7 @@ export const etcdMutex = (time: TrueTime) => {
       const current = () => session === mine;
       while (current()) {
         const sent = clock.mono();
-        const alive = await asked(world, async () => {
+        const alive = await sendRequest(world, async () => {
           expire();
           if ((ends.get(mine) ?? 0) <= time.now()) return false;
           ends.set(mine, time.now() + ttlMs);
@@ -108,10 +114,10 @@ export const etcdMutex = (time: TrueTime) => {
         const mine = {};
         session = mine;
         safeUntil = clock.mono() + ttlMs;
-        await insisting(world, async () => void ends.set(mine, time.now() + ttlMs));
+        await retryForever(world, async () => void ends.set(mine, time.now() + ttlMs));
         void keepAlive(mine);
         for (;;) {
-          const got = await insisting(world, async () => {
+          const got = await retryForever(world, async () => {
             expire();
             if (owner === undefined && (ends.get(mine) ?? 0) > time.now()) {
               owner = mine;
@@ -129,7 +135,7 @@ export const etcdMutex = (time: TrueTime) => {
         const mine = session;
         session = {};
         safeUntil = 0;
-        await insisting(world, async () => {
+        await retryForever(world, async () => {
           if (owner === mine) owner = undefined;
         });
       },
@@ -163,9 +169,9 @@ export const leaderElection = (time: TrueTime) => {
     /** Returns `leaseTransitions` if this client now holds the Lease. */
     const acquireOrRenew = async (): Promise<number | undefined> => {
       const sent = clock.mono();
-      const found = await asked(world, () => client.get(leaseKind, ref));
+      const found = await sendRequest(world, () => client.get(leaseKind, ref));
       if (found.outcome === "absent") {
-        const created = await asked(world, () =>
+        const created = await sendRequest(world, () =>
           client.create(leaseKind, { metadata: ref, spec: specOf(1) }),
         );
         if (created.outcome === "ok") renewed = sent;
@@ -178,7 +184,7 @@ export const leaderElection = (time: TrueTime) => {
       const free = holderIdentity === "" || clock.mono() >= seen.at + durationMs;
       if (holderIdentity !== me && !free) return undefined;
       const transitions = holderIdentity === me && leading ? leaseTransitions : leaseTransitions + 1;
-      const written = await asked(world, () =>
+      const written = await sendRequest(world, () =>
         client.update(leaseKind, { ...object, spec: specOf(transitions) }),
       );
       if (written.outcome !== "ok") return undefined;
@@ -209,7 +215,7 @@ export const leaderElection = (time: TrueTime) => {
       held: () => leading && clock.mono() < renewed + deadlineMs,
       async release() {
         leading = false;
-        await asked(world, async () => {
+        await sendRequest(world, async () => {
           const found = await client.get(leaseKind, ref);
           if (found.outcome === "absent" || found.object.spec.holderIdentity !== me) return;
           const { object } = found;
@@ -260,7 +266,7 @@ export const runBaseline = async (
         for (let write = 0; write < 4; write += 1) {
           await actor.clock.sleep(random.float() * 500);
           if (!lock.held()) break;
-          await limited(
+          await withActorTimeout(
             actor,
             20_000,
             undefined,

@@ -3,7 +3,7 @@
  * the token check is atomic with the effect. An advance waits for open transactions and aborts them after a timeout.
  * After possible data loss, the boundary stays closed until it is reopened.
  */
-import type { Advance, Marks, Refusals, Verification } from "../../src/boundary/port.ts";
+import type { Advance, Marks, RejectionCounts, Verification } from "../../src/boundary/port.ts";
 import type { HolderId } from "../../src/core/lease.ts";
 import { higher, noToken, type Token } from "../../src/core/token.ts";
 import type { Recorder } from "./recorder.ts";
@@ -19,7 +19,7 @@ export type Refusal =
 interface State {
   granted: Token;
   holder: HolderId | undefined;
-  refused: Refusals;
+  refused: RejectionCounts;
   /** The protected data: the token and attempt of the last effect. */
   last: { token: Token; attempt: HolderId } | undefined;
 }
@@ -95,7 +95,7 @@ export const makeDurableBoundary = (
   };
 
   /** Runs `act` with no transaction open. There is no await after the last check, because other waiters wake too. */
-  const alone = async <T>(act: () => T): Promise<T> => {
+  const runExclusive = async <T>(act: () => T): Promise<T> => {
     for (let other = exclusive; other !== undefined; other = exclusive) await other;
     if (open.size === 0) return act();
     const turn = Promise.withResolvers<void>();
@@ -113,7 +113,7 @@ export const makeDurableBoundary = (
     return act();
   };
 
-  const judge = (token: Token): Refusal | undefined => {
+  const checkToken = (token: Token): Refusal | undefined => {
     if (closing !== undefined) return "boundary_closed";
     if (token === noToken) return "missing_fencing_token";
     if (token < state.granted) return "stale_fencing_token";
@@ -121,7 +121,7 @@ export const makeDurableBoundary = (
   };
 
   const admit = (token: Token, attempt: HolderId): Transaction | Refusal => {
-    const refusal = judge(token);
+    const refusal = checkToken(token);
     if (refusal !== undefined) {
       const { stale, missing } = state.refused;
       const refused =
@@ -152,7 +152,7 @@ export const makeDurableBoundary = (
     onGrant,
 
     advance: (token, holder) =>
-      alone(() => {
+      runExclusive(() => {
         if (foreign !== undefined) return { outcome: "issuer_mismatch", issuer: foreign };
         if (closing !== undefined) return { outcome: "closed", closing };
         const same = token === state.granted && holder === state.holder;
@@ -169,7 +169,7 @@ export const makeDurableBoundary = (
     },
 
     reopen: (token, holder, expected) =>
-      alone(() => {
+      runExclusive(() => {
         if (foreign !== undefined) return { outcome: "issuer_mismatch", issuer: foreign };
         if (closing === undefined) return { outcome: "ok" };
         if (closing !== expected) return { outcome: "closed", closing };
@@ -184,8 +184,8 @@ export const makeDurableBoundary = (
     async enter(token, attempt) {
       for (let other = exclusive; other !== undefined; other = exclusive) await other;
       // Raising the high-water mark needs the lock that open transactions hold.
-      const raises = token > state.granted && judge(token) === undefined;
-      return raises ? alone(() => admit(token, attempt)) : admit(token, attempt);
+      const raises = token > state.granted && checkToken(token) === undefined;
+      return raises ? runExclusive(() => admit(token, attempt)) : admit(token, attempt);
     },
 
     commit(transaction) {
@@ -200,7 +200,7 @@ export const makeDurableBoundary = (
     },
 
     raise: (token) =>
-      alone(() => {
+      runExclusive(() => {
         if (closing !== undefined) return;
         state = { ...state, granted: higher(token, state.granted), holder: "nobody/none" };
         noteMark("advance");

@@ -3,7 +3,13 @@ import { describe, expect, test } from "vitest";
 import { checkHistory } from "../harness/history-checker/check.ts";
 import type { HistoryEvent } from "../harness/history-checker/history.ts";
 import { makeDurableBoundary } from "./boundary.ts";
-import { runBaseline, etcdMutex, leaderElection, takesAll, tellsAll } from "./baselines.ts";
+import {
+  runBaseline,
+  etcdMutex,
+  leaderElection,
+  makeUncheckedBoundary,
+  makeClientCheckedBoundary,
+} from "./baselines.ts";
 import { simulate } from "./simulate.ts";
 
 /** Returns the first seed in which an effect with a stale token is accepted. */
@@ -25,12 +31,12 @@ const effects = (history: readonly HistoryEvent[]) => history.filter(({ kind }) 
 
 describe("a stale effect becomes durable", () => {
   test("with a Fenceline lease if the boundary ignores tokens", async () => {
-    const run = async (seed: number) => (await simulate({ seed, place: takesAll })).history;
+    const run = async (seed: number) => (await simulate({ seed, place: makeUncheckedBoundary })).history;
     expect(await firstStale(tried, run)).toBeDefined();
   });
 
   test("if only the writer checks its token", async () => {
-    const run = async (seed: number) => (await simulate({ seed, place: tellsAll })).history;
+    const run = async (seed: number) => (await simulate({ seed, place: makeClientCheckedBoundary })).history;
     expect(await firstStale(tried, run)).toBeDefined();
   });
 
@@ -39,7 +45,9 @@ describe("a stale effect becomes durable", () => {
     ["client-go's leader election", leaderElection],
   ] as const) {
     test(`under ${name}`, async () => {
-      expect(await firstStale(tried, (seed) => runBaseline(seed, locks, takesAll))).toBeDefined();
+      expect(
+        await firstStale(tried, (seed) => runBaseline(seed, locks, makeUncheckedBoundary)),
+      ).toBeDefined();
     });
     test(`but not under ${name} if the boundary checks tokens`, async () => {
       expect(

@@ -11,15 +11,15 @@ import type { Token } from "../../src/core/token.ts";
 import type { ResourceName } from "../../src/kube/leases.ts";
 import {
   type HttpClient,
-  type JsonAnswer,
+  type JsonResponse,
   type JsonRequest,
   NoAnswer,
 } from "../../src/runtime/http/client.ts";
 import type { AcquireEvent, ForceEvent, HeldEvent } from "../harness/history-checker/history.ts";
-import { Broken, type Network, type Link } from "./network.ts";
+import { ConnectionReset, type Network, type Link } from "./network.ts";
 import type { Recorder } from "./recorder.ts";
 import type { Actor } from "./time.ts";
-import { limited } from "./transports.ts";
+import { withActorTimeout } from "./transports.ts";
 
 /** A replica as seen by its clients. */
 export interface Replica {
@@ -31,7 +31,7 @@ export interface Replica {
   /** False before the replica is ready and after it exits. */
   listens(): boolean;
   /** Handles task routes. */
-  tasks?: (identity: string, request: JsonRequest) => Promise<JsonAnswer>;
+  tasks?: (identity: string, request: JsonRequest) => Promise<JsonResponse>;
 }
 
 interface Body {
@@ -45,9 +45,14 @@ interface Body {
 type Answer = Awaited<ReturnType<Coordinator["acquire" | "renew" | "release" | "force"]>>;
 
 /** Error codes after which the operation may have been applied, or may still be. */
-const open: readonly string[] = ["outcome_unknown", "store_unavailable", "boundary_closed", "not_ready"];
+const inconclusiveCodes: readonly string[] = [
+  "outcome_unknown",
+  "store_unavailable",
+  "boundary_closed",
+  "not_ready",
+];
 
-const jsonOf = (answer: Answer): JsonAnswer => {
+const jsonOf = (answer: Answer): JsonResponse => {
   if (answer.outcome === "refused") {
     const body = problem(answer.code, answer.detail, answer.extras);
     return { status: body.status, headers: {}, body };
@@ -67,7 +72,7 @@ const jsonOf = (answer: Answer): JsonAnswer => {
 const outcomeOf = (answer: Answer): "done" | "refused" | "unknown" => {
   if (answer.outcome === "unchanged") return "refused";
   if (answer.outcome !== "refused") return "done";
-  return open.includes(answer.code) ? "unknown" : "refused";
+  return inconclusiveCodes.includes(answer.code) ? "unknown" : "refused";
 };
 
 /** Serves one call at a replica. */
@@ -77,7 +82,7 @@ export const serve = async (
   identity: string,
   request: JsonRequest,
   gone: AbortSignal,
-): Promise<JsonAnswer> => {
+): Promise<JsonResponse> => {
   const { path, body: sent } = request;
   const [, , , namespace = "", kind, name = "", verb] = path.split("/");
   if (kind === "tasks" && tasks !== undefined) return tasks(identity, request);
@@ -137,7 +142,7 @@ export const serve = async (
 };
 
 /** Maps an unhandled error to a response, as the real server does. */
-const unforeseen = (error: unknown): JsonAnswer => {
+const unhandledErrorResponse = (error: unknown): JsonResponse => {
   const body = problem("outcome_unknown", `unexpected failure: ${String(error)}`);
   return { status: body.status, headers: {}, body };
 };
@@ -160,10 +165,10 @@ export const makeSimHttp = (
     let copies = 0;
     const work = network.carry(links, replica.actor, () => {
       const at = others[copies++ % others.length] ?? replica;
-      return serve(at, recorder, identity, request, gone.signal).catch(unforeseen);
+      return serve(at, recorder, identity, request, gone.signal).catch(unhandledErrorResponse);
     });
     try {
-      return await limited(
+      return await withActorTimeout(
         actor,
         request.timeoutMs,
         signal,
@@ -174,7 +179,7 @@ export const makeSimHttp = (
       // The server notices the disconnect only if it is reachable and running.
       if (!link.trouble().cutThere && !replica.link.trouble().cutThere && !replica.actor.paused())
         gone.abort();
-      throw error instanceof Broken ? new NoAnswer(error.message) : error;
+      throw error instanceof ConnectionReset ? new NoAnswer(error.message) : error;
     }
   },
   close() {},

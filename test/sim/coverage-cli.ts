@@ -17,7 +17,7 @@ const root = join(import.meta.dirname, "../..");
 const page = "docs/development/sim-coverage.md";
 
 /** The HTTP layer is not simulated and has its own tests. */
-const face = ["http", "auth", "ttl-cache", "rejection-events", "task-http", "task-resource"].map(
+const httpLayerFiles = ["http", "auth", "ttl-cache", "rejection-events", "task-http", "task-resource"].map(
   (name) => `src/coordinator/${name}.ts`,
 );
 
@@ -32,7 +32,9 @@ const filesOf = async (scripts: Profiler.ScriptCoverage[]): Promise<File[]> => {
   const wanted = scripts.flatMap((script) => {
     if (!script.url.startsWith("file:")) return [];
     const name = relative(root, fileURLToPath(script.url));
-    return /^src\/(core|coordinator)\//.test(name) && !face.includes(name) ? [{ name, script }] : [];
+    return /^src\/(core|coordinator)\//.test(name) && !httpLayerFiles.includes(name)
+      ? [{ name, script }]
+      : [];
   });
   return Promise.all(
     wanted.map(async ({ name, script }) => {

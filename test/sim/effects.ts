@@ -12,7 +12,7 @@ import {
   type Run,
   runEffect,
   type SendResult,
-  type SendSighting,
+  type ClaimObservation,
 } from "../../src/ledger/run.ts";
 import type { Random } from "../../src/runtime/clock.ts";
 import { makeMemoryLedger } from "../../src/ledger/memory.ts";
@@ -26,9 +26,9 @@ const resource = "shop/orders";
 const leaseMs = 15_000;
 const minuteMs = 60_000;
 /** Delay before manual reconciliation. Must exceed the time that a request can be in flight. */
-const lookAfterMs = minuteMs;
+const reconcileAfterMs = minuteMs;
 /** Maximum time that a request is in flight. */
-const travelMost = 20_000;
+const maxInFlightMs = 20_000;
 /** Slowest and fastest clock rates. */
 const rates = [0.95, 1.05] as const;
 
@@ -155,7 +155,7 @@ const makeProcess = ({ time, dice, isCalm, unlucky, note, died }: World, name: s
 type Process = ReturnType<typeof makeProcess>;
 
 /** Wraps the ledger in this process's unreliable connection. */
-const reach = ({ time, dice, ledger, unlucky }: World, { actor, wait }: Process): Ledger => {
+const connectLedger = ({ time, dice, ledger, unlucky }: World, { actor, wait }: Process): Ledger => {
   const cutFrom = time.now() + dice.int(0, 5 * minuteMs);
   const cutMs = unlucky(0.3) ? dice.int(1_000, 2 * minuteMs) : 0;
   const travel = async (): Promise<void> => {
@@ -209,7 +209,7 @@ const send = async (
       message: `charge/${order} was sent ${Math.round(lateMs)} ms after the ownership transfer`,
     });
   const arrive = async (): Promise<SendResult> => {
-    if (unlucky(0.05)) await time.sleep(dice.int(1, travelMost));
+    if (unlucky(0.05)) await time.sleep(dice.int(1, maxInFlightMs));
     if (unlucky(0.02)) return { end: "unknown" };
     if (provider.rejectsEarly()) return { end: "rejected" };
     const answer = await provider.take(order, key);
@@ -217,25 +217,25 @@ const send = async (
     const isRepeated = memoryMs > 0 && answer.end !== "undone" && unlucky(0.03);
     return isRepeated ? provider.take(order, key) : answer;
   };
-  const patience = unlucky(0.05)
+  const timeout = unlucky(0.05)
     ? time.sleep(dice.int(1, 90_000)).then((): SendResult => ({ end: "unknown" }))
     : never();
-  const result = await Promise.race([arrive(), patience]);
+  const result = await Promise.race([arrive(), timeout]);
   await wait("answer");
   return unlucky(0.02) ? { end: "unknown" } : result;
 };
 
 /** Starts a new holder that processes every order, even after losing its lease. */
-const own = (world: World): void => {
+const startHolder = (world: World): void => {
   const { time, dice, random, memoryMs, names, grants, counts, isCalm } = world;
   const token = grants.push(time.now());
   const process = makeProcess(world, `owner ${token}`);
   world.note(`${process.actor.name} is granted the resource`);
   const { clock } = process.actor;
-  const deps = { ledger: reach(world, process), clock, random };
-  const sightings = new Map<string, SendSighting>();
+  const deps = { ledger: connectLedger(world, process), clock, random };
+  const sightings = new Map<string, ClaimObservation>();
 
-  const carryOut = async (name: EffectName): Promise<void> => {
+  const processOrder = async (name: EffectName): Promise<void> => {
     let again = false;
     for (let tries = 0; tries < 6; tries += 1) {
       const isPatient = isCalm || dice.chance(0.5);
@@ -268,7 +268,7 @@ const own = (world: World): void => {
     }
   };
   const inOrder = async (list: readonly EffectName[]): Promise<void> => {
-    for (const name of list) await carryOut(name);
+    for (const name of list) await processOrder(name);
   };
   // Process half of the orders again in reverse, so that some duplicates run concurrently.
   for (const list of [names, names.toReversed().slice(0, ordersEach / 2)])
@@ -278,7 +278,7 @@ const own = (world: World): void => {
 /** Simulates an operator resolving unknown effects from the provider's records. */
 const reconcile = async ({ ledger, provider, dice, counts, note }: World): Promise<void> => {
   for (const entry of await ledger.list({ resource, open: true })) {
-    if (entry.effect.state !== "unknown" || entry.changedMs < lookAfterMs || dice.chance(0.5)) continue;
+    if (entry.effect.state !== "unknown" || entry.changedMs < reconcileAfterMs || dice.chance(0.5)) continue;
     const state = provider.did(entry.id) === 0 ? "rejected" : dice.pick("succeeded", "compensated");
     if (!(await ledger.decide(entry, { state, reason: "it is in their books" }))) continue;
     counts.decided += 1;
@@ -287,7 +287,7 @@ const reconcile = async ({ ledger, provider, dice, counts, note }: World): Promi
 };
 
 /** Checks an effect's final state against the number of times that it was applied. */
-const judge = (state: EffectState, did: number): [invariant: string, message: string] | undefined => {
+const checkEffect = (state: EffectState, did: number): [invariant: string, message: string] | undefined => {
   if (did > 1) return ["twice", `was applied ${did} times`];
   if (did > 0 && state === "rejected") return ["lost", "was applied but recorded as rejected"];
   if (did === 0 && state === "succeeded") return ["invented", "was never applied but recorded as succeeded"];
@@ -323,14 +323,14 @@ export const simulateEffects = async (
   };
   let at = 0;
   for (let owners = dice.int(2, 4); owners > 0; owners -= 1) {
-    time.at(at, () => own(world));
+    time.at(at, () => startHolder(world));
     at += dice.pick(10_000, minuteMs, 5 * minuteMs, 40 * minuteMs);
     if (dice.chance(0.5)) time.at(at - 1, () => void reconcile(world));
   }
   // Wait for all paused processes to resume, then run the last holder without faults.
   await time.run(at + 90 * minuteMs);
   world.isCalm = true;
-  own(world);
+  startHolder(world);
   await time.run(time.now() + 30 * minuteMs);
 
   const { violations, died, counts, provider } = world;
@@ -340,7 +340,7 @@ export const simulateEffects = async (
     const did = provider.did(name.id);
     done += did;
     if (state === "unknown") unknown += 1;
-    const [invariant, message] = judge(state, did) ?? [];
+    const [invariant, message] = checkEffect(state, did) ?? [];
     if (invariant !== undefined) violations.push({ invariant, message: `charge/${name.id} ${message}` });
   }
   return { violations, counts: { ...counts, effects: ordersEach, done, unknown }, died };

@@ -4,10 +4,10 @@ import { checkHistory } from "../harness/history-checker/check.ts";
 import { ofKind } from "../harness/history-checker/history.ts";
 import { makeDice } from "./dice.ts";
 import { type CallRecord, checkLiveness } from "./liveness-checker.ts";
-import { planOf } from "./seed.ts";
+import { makePlan } from "./seed.ts";
 import { makeSim, type Sim } from "./sim.ts";
 import { runFaults } from "./simulate.ts";
-import { makeStation } from "./worker.ts";
+import { makeWorkerProcess } from "./worker.ts";
 
 interface CallPlan {
   kind: "patient" | "timeout" | "abort" | "disconnect";
@@ -28,7 +28,7 @@ const runCall = async (sim: Sim, resource: string, calls: CallRecord[], plan: Ca
   const { time, network } = sim;
   const { kind, leaveAfterMs, workMs, replica } = plan;
   const replicas = () => sim.slots.filter((_, index) => index === (replica ?? index));
-  const { holder, client, identity, random } = makeStation(
+  const { holder, client, identity, random } = makeWorkerProcess(
     { ...sim.workerDeps, replicas },
     {
       name: `${kind}${calls.length}`,
@@ -70,7 +70,7 @@ const runCall = async (sim: Sim, resource: string, calls: CallRecord[], plan: Ca
 export const simulateLiveness = async (seed: number) => {
   const dice = makeDice(seed + 0.25);
   // Odd seeds mix all kinds of fault. Exhausted tokens cannot be repaired.
-  const plan = planOf(2 * seed - 1);
+  const plan = makePlan(2 * seed - 1);
   const sim = await makeSim(plan);
   await runFaults(
     sim,

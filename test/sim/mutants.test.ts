@@ -14,8 +14,8 @@ test("docs/development/mutants.md lists every mutant and no other", () => {
 describe("the seed recorded in docs/development/mutants.md kills", () => {
   const killed = mutants.filter(({ name }) => kills.has(name));
   test.concurrent.for(killed)("$name", { timeout: 120_000 }, async (mutant, { expect }) => {
-    const told = kills.get(mutant.name);
-    const seed = told?.seed ?? 1;
-    expect(await searchSeeds(mutant, seed, seed)).toEqual(told);
+    const recorded = kills.get(mutant.name);
+    const seed = recorded?.seed ?? 1;
+    expect(await searchSeeds(mutant, seed, seed)).toEqual(recorded);
   });
 });

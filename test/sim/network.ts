@@ -3,7 +3,7 @@ import type { Random } from "../../src/runtime/clock.ts";
 import { type Actor, never, type TrueTime } from "./time.ts";
 
 /** Active faults on a link. Probabilities are per message, from 0 to 1. */
-export interface Trouble {
+export interface LinkFaults {
   cutThere: boolean;
   cutBack: boolean;
   /** Probability of losing a request (`loses`) or a response (`losesAnswers`). */
@@ -24,7 +24,7 @@ export interface Trouble {
   unusable: boolean;
 }
 
-export const noTrouble: Trouble = {
+export const noLinkFaults: LinkFaults = {
   cutThere: false,
   cutBack: false,
   loses: 0,
@@ -40,15 +40,15 @@ export const noTrouble: Trouble = {
 
 /** One network hop. Several faults can be active at once. */
 export interface Link {
-  trouble(): Trouble;
+  trouble(): LinkFaults;
   /** Adds a fault and returns a function that removes it. */
-  add(trouble: Partial<Trouble>): () => void;
+  add(trouble: Partial<LinkFaults>): () => void;
   /** Holds the next request (`there`) or response (`back`) until `hold` resolves. */
   hold(phase: "there" | "back", hold: Promise<void>): void;
 }
 
-const sum = (all: Iterable<Partial<Trouble>>): Trouble => {
-  const total = { ...noTrouble };
+const sum = (all: Iterable<Partial<LinkFaults>>): LinkFaults => {
+  const total = { ...noLinkFaults };
   for (const one of all) {
     total.cutThere ||= one.cutThere ?? false;
     total.cutBack ||= one.cutBack ?? false;
@@ -78,7 +78,7 @@ export interface Network {
 }
 
 /** The connection was reset before the response arrived. */
-export class Broken extends Error {}
+export class ConnectionReset extends Error {}
 
 interface Held {
   phase: "there" | "back";
@@ -88,7 +88,7 @@ interface Held {
 export const makeNetwork = (time: TrueTime, random: Pick<Random, "float">): Network => {
   const holds = new WeakMap<Link, Held[]>();
   const chance = (share: number): boolean => share > 0 && random.float() < share;
-  const troubleOn = (link: readonly Link[]): Trouble => sum(link.map((part) => part.trouble()));
+  const troubleOn = (link: readonly Link[]): LinkFaults => sum(link.map((part) => part.trouble()));
   const delayMs = (link: readonly Link[]): number => {
     const { slowMs, stalls, stallMs } = troubleOn(link);
     const stalled = chance(stalls) ? random.float() * stallMs : 0;
@@ -112,13 +112,13 @@ export const makeNetwork = (time: TrueTime, random: Pick<Random, "float">): Netw
     };
     if (chance(0.8)) time.at(time.now() + random.float() * stallMs, () => void arrives().catch(() => {}));
     await time.sleep(random.float() * stallMs);
-    throw new Broken("connection reset");
+    throw new ConnectionReset("connection reset");
   };
 
   return {
     link() {
-      const troubles = new Set<Partial<Trouble>>();
-      let now = noTrouble;
+      const troubles = new Set<Partial<LinkFaults>>();
+      let now = noLinkFaults;
       const link: Link = {
         trouble: () => now,
         add(trouble) {

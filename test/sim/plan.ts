@@ -1,5 +1,5 @@
 /** The plan of a run, derived from its seed: participants, their behavior and the fault schedule. */
-import type { Trouble } from "./network.ts";
+import type { LinkFaults } from "./network.ts";
 
 export interface ResourcePlan {
   name: string;
@@ -57,7 +57,7 @@ export type Fault = { atMs: number; trigger?: Trigger } & (
       kind: "trouble";
       on: "replica-api" | "replica" | "worker" | "worker-boundary" | "boundary" | "store" | "api";
       index: number;
-      trouble: Partial<Trouble>;
+      trouble: Partial<LinkFaults>;
       forMs: number;
     }
   | {

@@ -1,9 +1,9 @@
 /** Checks that the generated plans actually contain each kind of fault. */
 import { expect, test } from "vitest";
 import type { Fault } from "./plan.ts";
-import { planOf } from "./seed.ts";
+import { makePlan } from "./seed.ts";
 
-const plans = Array.from({ length: 1_000 }, (_, index) => planOf(index + 1));
+const plans = Array.from({ length: 1_000 }, (_, index) => makePlan(index + 1));
 
 type Of<K extends Fault["kind"]> = Extract<Fault, { kind: K }>;
 const of =
@@ -73,7 +73,7 @@ test("plans include concurrent leaders", () => {
 test.each([9_559, 16_499, 17_135])(
   "seed %i avoids the unrecoverable rollback of both the boundary and the Lease",
   (seed) => {
-    const { faults } = planOf(seed);
+    const { faults } = makePlan(seed);
     expect(faults.some(of("boundary-restore"))).toBe(true);
     expect(faults.some(of("edit-lease", ({ how }) => how === "lower"))).toBe(false);
   },

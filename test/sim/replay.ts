@@ -8,7 +8,7 @@
 import { parseArgs } from "node:util";
 import { without } from "./seed-search.ts";
 import { describeFault } from "./plan.ts";
-import { planOf } from "./seed.ts";
+import { makePlan } from "./seed.ts";
 import { simulate } from "./simulate.ts";
 
 const { values, positionals } = parseArgs({
@@ -17,7 +17,7 @@ const { values, positionals } = parseArgs({
 });
 const seed = Number(positionals[0]);
 const skip = new Set(values.skip === "" ? [] : values.skip.split(",").map(Number));
-const plan = planOf(seed);
+const plan = makePlan(seed);
 const faults = without(plan.faults, skip);
 const { history, violations, traceHash } = await simulate({ seed, faults });
 

@@ -3,13 +3,13 @@ import { leaseName } from "../../src/api/names.ts";
 import { type HolderId, holderId } from "../../src/core/lease.ts";
 import type { HolderAttempt } from "../../src/holder/holder.ts";
 import { leaseKind } from "../../src/kube/kinds.ts";
-import type { JsonAnswer } from "../../src/runtime/http/client.ts";
+import type { JsonResponse } from "../../src/runtime/http/client.ts";
 import { readLease } from "../../src/kube/leases.ts";
 import { checkHistory } from "../harness/history-checker/check.ts";
 import { serve } from "./coordinator-http.ts";
 import type { Plan, ResourcePlan } from "./plan.ts";
 import { makeSim, namespace } from "./sim.ts";
-import { makeStation } from "./worker.ts";
+import { makeWorkerProcess } from "./worker.ts";
 
 export const orders = `${namespace}/orders`;
 
@@ -81,7 +81,7 @@ export const makeScenario = async ({
   const station = (name: string, rate = 1, resource = orders) => {
     const [link, boundaryLink] = [network.link(), network.link()];
     const seeds = seed * 100 + ++stations;
-    const made = makeStation(sim.workerDeps, { name, resource, rate, seed: seeds, link, boundaryLink });
+    const made = makeWorkerProcess(sim.workerDeps, { name, resource, rate, seed: seeds, link, boundaryLink });
     return { ...made, link, boundaryLink };
   };
 
@@ -111,7 +111,7 @@ export const makeScenario = async ({
   };
 
   /** Calls a replica directly, bypassing the network. */
-  const call = (index: number, identity: string, verb: string, body: object): Promise<JsonAnswer> => {
+  const call = (index: number, identity: string, verb: string, body: object): Promise<JsonResponse> => {
     const found = sim.slots[index];
     if (found === undefined) throw new Error("no such replica");
     const request = {

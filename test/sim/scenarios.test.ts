@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { HolderId } from "../../src/core/lease.ts";
 import { isLong } from "./long.ts";
-import { noTrouble } from "./network.ts";
+import { noLinkFaults } from "./network.ts";
 import { makeScenario, orders, type Scenario } from "./scenario.ts";
 
 const duration = 15_000;
@@ -411,7 +411,7 @@ describe("clocks and partitions", () => {
     await scenario.pass(70_000);
     expect((await scenario.lease()).durationSeconds).toBe(3);
     expect(a.states).toEqual(["waiting", "held"]);
-    a.link.add({ ...noTrouble, ...cut });
+    a.link.add({ ...noLinkFaults, ...cut });
     await scenario.holder("b").token();
     expect(a.states).toEqual(["waiting", "held", "uncertain", "lost"]);
     expect(scenario.violations()).toEqual([]);
@@ -427,9 +427,9 @@ describe("clocks and partitions", () => {
     resource.spec.durationSeconds = 3;
     await scenario.apply(resource);
     const { renewTime } = await scenario.lease();
-    a.link.add({ ...noTrouble, cutBack: true });
+    a.link.add({ ...noLinkFaults, cutBack: true });
     while ((await scenario.lease()).renewTime === renewTime) await scenario.pass(100);
-    a.link.add({ ...noTrouble, ...cut });
+    a.link.add({ ...noLinkFaults, ...cut });
     expect(a.holding.view().safeForMs).toBeGreaterThan(30_000);
     await scenario.holder("b").token();
     expect(a.states).toEqual(["waiting", "held", "uncertain", "lost"]);
@@ -443,7 +443,7 @@ describe("clocks and partitions", () => {
     for (let turn = 0; turn < 5; turn += 1) {
       const next = scenario.holder(`n${turn}`);
       const token = await next.token();
-      next.link.add({ ...noTrouble, ...cut });
+      next.link.add({ ...noLinkFaults, ...cut });
       tokens.push(token);
       expect(await scenario.settled(next.write(next.me, token))).toBe("accepted");
       // All previous holders keep writing.

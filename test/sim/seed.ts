@@ -2,13 +2,13 @@
 import { makeDice } from "./dice.ts";
 import { clusteredPlanOf } from "./faults/clustered.ts";
 import type { Fault, Plan, ResourcePlan, WorkerPlan } from "./plan.ts";
-import { rareFaultOf } from "./faults/rare.ts";
-import { type Cast, faultKinds, faultOf, quickTurnOf, turnOf } from "./faults/common.ts";
+import { drawRareFault } from "./faults/rare.ts";
+import { type FaultContext, faultKinds, drawFault, drawQuickTurn, drawTurn } from "./faults/common.ts";
 
 /** Whether the fault switches to a boundary that lacks the current high-water mark. */
 const isMove = (fault: Fault): boolean => fault.kind === "move" || ("also" in fault && fault.also === "move");
 /** Whether the fault loses token state in the cluster. Recovery then depends on the boundary's high-water mark. */
-const isForgetting = (fault: Fault): boolean =>
+const losesTokenState = (fault: Fault): boolean =>
   fault.kind === "etcd-restore" ||
   (fault.kind === "edit-lease" && fault.how === "lower") ||
   (fault.kind === "sequence" && (fault.how === "gone" || fault.how === "lower"));
@@ -17,7 +17,7 @@ const isForgetting = (fault: Fault): boolean =>
 const isRewind = (fault: Fault): boolean => fault.kind === "boundary-restore";
 
 /** Even seeds use clustered faults; odd seeds draw from all kinds. */
-export const planOf = (seed: number): Plan => {
+export const makePlan = (seed: number): Plan => {
   const dice = makeDice(seed);
   if (seed % 2 === 0) return clusteredPlanOf(seed, seed / 2, dice);
   const leads = dice.pick("elected", "elected", "elected", "all", "first");
@@ -31,10 +31,10 @@ export const planOf = (seed: number): Plan => {
           : ("never" as const),
   }));
   const contended = dice.chance(0.5);
-  const kinds: Cast["kinds"] = contended
+  const kinds: FaultContext["kinds"] = contended
     ? [dice.pick(...faultKinds), ...dice.many(dice.int(0, 2), () => dice.pick(...faultKinds))]
     : [...faultKinds];
-  const restores = dice.pick<Cast["restores"]>("etcd", "boundary", "none", "none");
+  const restores = dice.pick<FaultContext["restores"]>("etcd", "boundary", "none", "none");
   const resources = dice.many(
     contended ? 1 : dice.pick(1, 1, 2),
     (index): ResourcePlan => ({
@@ -55,11 +55,11 @@ export const planOf = (seed: number): Plan => {
       startMs: dice.int(0, 4_000),
       rate: dice.chance(0.2) ? dice.pick(0.95, 1.05) : 1,
       turns: contended
-        ? dice.many(dice.int(4, 14), () => quickTurnOf(dice))
-        : dice.many(dice.int(1, 4), () => turnOf(dice, durationMs)),
+        ? dice.many(dice.int(4, 14), () => drawQuickTurn(dice))
+        : dice.many(dice.int(1, 4), () => drawTurn(dice, durationMs)),
     };
   });
-  const cast: Cast = {
+  const cast: FaultContext = {
     kinds,
     replicas: replicas.length,
     workers: workers.length,
@@ -67,13 +67,15 @@ export const planOf = (seed: number): Plan => {
     untilMs,
     restores,
   };
-  const common = dice.many(dice.chance(0.1) ? 0 : dice.int(1, contended ? 12 : 7), () => faultOf(dice, cast));
+  const common = dice.many(dice.chance(0.1) ? 0 : dice.int(1, contended ? 12 : 7), () =>
+    drawFault(dice, cast),
+  );
   const rareDice = makeDice(seed + 0.5);
-  const rare = rareDice.many(rareDice.pick(0, 2, 3, 4), () => rareFaultOf(rareDice, cast));
+  const rare = rareDice.many(rareDice.pick(0, 2, 3, 4), () => drawRareFault(rareDice, cast));
   const faults = [...common, ...rare]
     .toSorted((a, b) => a.atMs - b.atMs)
-    .filter((fault, _, all) => !(isForgetting(fault) && all.some(isRewind)))
-    .filter((fault, _, all) => !(isMove(fault) && all.some(isForgetting)))
+    .filter((fault, _, all) => !(losesTokenState(fault) && all.some(isRewind)))
+    .filter((fault, _, all) => !(isMove(fault) && all.some(losesTokenState)))
     .filter(({ kind }, _, all) => !(kind === "mark" && all.some(isRewind)));
   const healAtMs = untilMs + 5_000;
   // 75 s covers the longest backoff, the detection of a silent watch and the next boundary check.

@@ -8,7 +8,7 @@ import { makeDurableBoundary } from "./boundary.ts";
 import { describeSearch, searchSeeds, report, shrink, without } from "./seed-search.ts";
 import { isLong } from "./long.ts";
 import type { Fault } from "./plan.ts";
-import { takesAll } from "./baselines.ts";
+import { makeUncheckedBoundary } from "./baselines.ts";
 import { simulate } from "./simulate.ts";
 
 test("invariants hold for the first seed range", {
@@ -35,13 +35,15 @@ test("produces an identical trace for the same seed", async () => {
 
 test("reports a failing seed with a replay command that omits unnecessary faults", async () => {
   // A boundary that ignores tokens accepts a stale write, which needs only some of this seed's faults.
-  const run = await simulate({ seed: 93, place: takesAll });
-  const skip = await shrink(run, takesAll);
+  const run = await simulate({ seed: 93, place: makeUncheckedBoundary });
+  const skip = await shrink(run, makeUncheckedBoundary);
   const needed = without(run.schedule, new Set(skip));
   expect(skip.length).toBeGreaterThan(0);
   expect(needed.length).toBeGreaterThan(0);
   const invariants = async (faults: readonly Fault[]) =>
-    (await simulate({ seed: 93, place: takesAll, faults })).violations.map(({ invariant }) => invariant);
+    (await simulate({ seed: 93, place: makeUncheckedBoundary, faults })).violations.map(
+      ({ invariant }) => invariant,
+    );
   expect(await invariants(needed)).toContain("I4");
   expect(await invariants([])).not.toContain("I4");
   const lines = report(run, skip).split("\n");

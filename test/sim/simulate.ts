@@ -5,7 +5,7 @@ import { ofKind, type HistoryEvent, type Violation } from "../harness/history-ch
 import { applyFault, makeBackups } from "./faults/apply.ts";
 import { evictMs, type makeDurableBoundary } from "./boundary.ts";
 import type { Fault, Plan } from "./plan.ts";
-import { planOf } from "./seed.ts";
+import { makePlan } from "./seed.ts";
 import { makeSim, type Sim } from "./sim.ts";
 
 export interface SimulateOptions {
@@ -117,7 +117,7 @@ export const runFaults = async (sim: Sim, schedule: readonly Fault[]): Promise<v
 };
 
 export const simulate = async ({ seed, faults, place }: SimulateOptions): Promise<Simulated> => {
-  const plan = planOf(seed);
+  const plan = makePlan(seed);
   const schedule = faults ?? plan.faults;
   const sim = await makeSim(plan, place);
   const { time, recorder } = sim;

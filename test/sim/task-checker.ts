@@ -1,7 +1,7 @@
 /** Invariants for every task status write. They are defined in docs/development/mutants.md. */
 import { isDeepStrictEqual } from "node:util";
 import { hasEnded, isWorking, type Task, type TaskAttempt } from "../../src/core/task.ts";
-import { type Deeds, stepsEach } from "./task-pods.ts";
+import { type TaskExecution, stepsEach } from "./task-pods.ts";
 
 /** Omits the fields that a superseded attempt may change: its own record and the rejection count. */
 const withoutOwn = (task: Task, token: bigint) => ({
@@ -13,7 +13,12 @@ const withoutOwn = (task: Task, token: bigint) => ({
 const endOf = ({ id, held, end }: TaskAttempt): string => `${id} ${held?.token} ${end?.outcome}`;
 
 /** Returns the violations in a task update. `by` is the token of the request that caused it. */
-export const judgeTask = (before: Task, after: Task, deeds: Deeds, by: bigint | undefined): string[] => {
+export const checkTaskUpdate = (
+  before: Task,
+  after: Task,
+  deeds: TaskExecution,
+  by: bigint | undefined,
+): string[] => {
   const wrong: string[] = [];
   const must = (holds: boolean, what: string) => void (holds || wrong.push(what));
   must(

@@ -1,6 +1,6 @@
 /** Liveness properties of tasks, checked with new tasks after all faults have stopped. */
 import { taskLabel } from "../../src/api/names.ts";
-import { attemptsKept, hasEnded, type Task } from "../../src/core/task.ts";
+import { maxRecordedAttempts, hasEnded, type Task } from "../../src/core/task.ts";
 import { jobKind } from "../../src/kube/kinds.ts";
 import type { KubeClient } from "../../src/kube/types.ts";
 import type { Dice } from "./dice.ts";
@@ -45,7 +45,7 @@ const checkRejectedPods = async (deps: LivenessDeps): Promise<void> => {
   const early = deps.retryDelays(name).findIndex((ms, index) => ms < 950 * Math.min(2 ** index, 4));
   if (early >= 0) deps.report("backoff", `retry ${early + 1} of ${name} started before its backoff ended`);
   const { items } = await deps.admin.list(jobKind, { labelSelector: `${taskLabel}=${name}` });
-  if (items.length > attemptsKept) deps.report("unpruned", `${name} has ${items.length} Jobs`);
+  if (items.length > maxRecordedAttempts) deps.report("unpruned", `${name} has ${items.length} Jobs`);
 };
 
 const checkCrashLoop = async (deps: LivenessDeps): Promise<void> => {

@@ -7,10 +7,10 @@ import { injectLabel, podAnnotations } from "../../src/api/injection.ts";
 import type { JobObject } from "../../src/api/k8s.ts";
 import { jobNameLabel, taskLabel } from "../../src/api/names.ts";
 import type { Token } from "../../src/core/token.ts";
-import { answerMs, settleMs } from "../../src/holder/backoff.ts";
+import { acquireResponseMs, transientRetryMs } from "../../src/holder/backoff.ts";
 import { makeCoordinatorClient } from "../../src/holder/client.ts";
 import { makeHolder } from "../../src/holder/holder.ts";
-import { insist, makeTaskClient } from "../../src/holder/task-client.ts";
+import { retryTransient, makeTaskClient } from "../../src/holder/task-client.ts";
 import { jobKind, podKind } from "../../src/kube/kinds.ts";
 import type { KubeClient } from "../../src/kube/types.ts";
 import { silentLogger } from "../../src/runtime/logger.ts";
@@ -25,7 +25,7 @@ const namespace = "shop";
 export const stepsEach = 4;
 
 /** Ground truth about a task's execution, independent of its recorded status. */
-export interface Deeds {
+export interface TaskExecution {
   /** Steps that are done. */
   steps: Set<number>;
   /** The application's actual outcome under each token, if it finished on its own. */
@@ -47,7 +47,7 @@ export interface Workload {
 /** Side effects with an unknown outcome, by the task that sent them. */
 export type UnknownEffects = Map<string, { resource: string; token: Token; resendable: boolean }>;
 
-export const fates = [
+export const podFaults = [
   "well",
   "fails",
   "is evicted",
@@ -57,7 +57,7 @@ export const fates = [
   "stands still",
   "is cut off",
 ] as const;
-export type Fate = (typeof fates)[number];
+export type PodFault = (typeof podFaults)[number];
 
 export interface PodsDeps {
   time: TrueTime;
@@ -67,14 +67,14 @@ export interface PodsDeps {
   replicas: () => Replica[];
   /** API client for the simulated Kubernetes components. */
   admin: KubeClient;
-  deeds: (task: string) => Deeds;
+  deeds: (task: string) => TaskExecution;
   workload: (task: string) => Workload;
   effects: UnknownEffects;
   /** Randomly decides whether to inject a fault. Always false after faults stop. */
   unlucky: (share: number) => boolean;
   note: (what: string) => void;
   /** Number of pods per injected fault. */
-  fared: Map<Fate, number>;
+  fared: Map<PodFault, number>;
 }
 
 const ended = (name: string, exitCode: number) => ({ name, state: { terminated: { exitCode } } });
@@ -135,7 +135,7 @@ export const makePods = (deps: PodsDeps) => {
       await admin.patch(podKind, ref, { status: { phase: "Failed", reason: "SysctlForbidden" } });
       return finish(job, false);
     }
-    const fate = unlucky(0.7) ? dice.pick(...fates) : "well";
+    const fate = unlucky(0.7) ? dice.pick(...podFaults) : "well";
     fared.set(fate, (fared.get(fate) ?? 0) + 1);
     const actor: Actor = makeActor(time, { name, rate: dice.pick(0.97, 1, 1.03) });
     const { clock } = actor;
@@ -209,7 +209,7 @@ export const makePods = (deps: PodsDeps) => {
       others?.();
       void vanish(0, "DeadlineExceeded");
     });
-    const befall = async (): Promise<void> => {
+    const injectFault = async (): Promise<void> => {
       await time.sleep(dice.int(0, 8_000));
       if (fate === "well" || fate === "fails") return;
       note(`${name} ${fate}`);
@@ -226,7 +226,7 @@ export const makePods = (deps: PodsDeps) => {
       } else if (fate === "is preempted") await preempt();
       else await vanish(fate === "is deleted" ? 0 : 40_000);
     };
-    void befall();
+    void injectFault();
 
     const end = await holding.granted;
     if (end.kind !== "granted") return exit(gateContainer, 1);
@@ -234,8 +234,8 @@ export const makePods = (deps: PodsDeps) => {
     const isStale = () => token < (marks.get(resource) ?? 0n);
     if (!isStale()) marks.set(resource, token);
     const held = { attempt, token };
-    const begin = () => tasks.begin(key, { ...held, id: job }, answerMs);
-    const begun = await insist({ clock, random }, Infinity, begin, lost);
+    const begin = () => tasks.begin(key, { ...held, id: job }, acquireResponseMs);
+    const begun = await retryTransient({ clock, random }, Infinity, begin, lost);
     if (begun.kind !== "ok") return exit(gateContainer, 1);
     await clock.sleep(initMs);
     if (state.isOver) return;
@@ -258,34 +258,38 @@ export const makePods = (deps: PodsDeps) => {
     }
 
     /** Whether the application ignores lease loss and still reports its outcome. */
-    const isDeaf = unlucky(0.5);
+    const ignoresLeaseLoss = unlucky(0.5);
     const fails = fate === "fails" ? dice.int(0, stepsEach) : Infinity;
-    const say = (outcome: "Succeeded" | "Failed") =>
-      insist({ clock, random }, settleMs, () => tasks.end(key, { ...held, outcome }, answerMs));
-    const over = () => state.isOver || (!isDeaf && lost.aborted);
+    const reportOutcome = (outcome: "Succeeded" | "Failed") =>
+      retryTransient({ clock, random }, transientRetryMs, () =>
+        tasks.end(key, { ...held, outcome }, acquireResponseMs),
+      );
+    const over = () => state.isOver || (!ignoresLeaseLoss && lost.aborted);
     for (let step = (begun.value.checkpoint?.sequence ?? 0) + 1; step <= stepsEach; step += 1) {
       await clock.sleep(dice.int(100, 3_000));
       await actor.gate();
       if (over()) return exit("app", 137);
       if (step > fails) {
         did.ends.set(token, "Failed");
-        if (dice.chance(0.3)) await say("Failed");
+        if (dice.chance(0.3)) await reportOutcome("Failed");
         return exit("app", 1);
       }
       // The boundary rejected this step. Some applications ignore that and report success.
       if (isStale()) {
-        if (isDeaf) await say("Succeeded");
-        return exit("app", isDeaf ? 0 : 1);
+        if (ignoresLeaseLoss) await reportOutcome("Succeeded");
+        return exit("app", ignoresLeaseLoss ? 0 : 1);
       }
       did.steps.add(step);
       const checkpoint = { ...held, sequence: step, value: `step ${step}` };
-      await insist({ clock, random }, settleMs, () => tasks.checkpoint(key, checkpoint, answerMs));
+      await retryTransient({ clock, random }, transientRetryMs, () =>
+        tasks.checkpoint(key, checkpoint, acquireResponseMs),
+      );
     }
     await actor.gate();
     if (over()) return exit("app", 137);
     did.ends.set(token, "Succeeded");
     // Success is reported explicitly or only through the exit code.
-    if (isDeaf || unlucky(0.3)) await say("Succeeded");
+    if (ignoresLeaseLoss || unlucky(0.3)) await reportOutcome("Succeeded");
     return exit("app", 0);
   };
 

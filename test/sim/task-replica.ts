@@ -6,7 +6,7 @@ import { addTaskRoutes, type TaskApiDeps } from "../../src/coordinator/task-http
 import { makeTaskResources, type TaskResources } from "../../src/coordinator/task-resource.ts";
 import type { MemApi } from "../../src/dev/memapi/memapi.ts";
 import { makeKubeClient } from "../../src/kube/client.ts";
-import type { JsonAnswer, JsonRequest } from "../../src/runtime/http/client.ts";
+import type { JsonResponse, JsonRequest } from "../../src/runtime/http/client.ts";
 import { KubeError } from "../../src/kube/errors.ts";
 import { ProblemError } from "../../src/runtime/http/server.ts";
 import { startProcess } from "../harness/in-memory/controller-process.ts";
@@ -35,7 +35,7 @@ const makeRoutes = (deps: Omit<TaskApiDeps, "auth" | "namespaces">) => {
       authorize: async () => undefined,
     },
   });
-  return async (identity: string, { path, body }: JsonRequest): Promise<JsonAnswer> => {
+  return async (identity: string, { path, body }: JsonRequest): Promise<JsonResponse> => {
     const [, , , of, , name, verb = ""] = path.split("/");
     const request = { headers: { authorization: identity }, params: { namespace: of, name }, body };
     try {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { isLong } from "./long.ts";
-import { type Fate, fates } from "./task-pods.ts";
+import { type PodFault, podFaults } from "./task-pods.ts";
 import { simulateTasks, type TaskCounts } from "./tasks.ts";
 
 test("tasks have one current attempt, record true outcomes and never restart on their own", {
@@ -8,7 +8,7 @@ test("tasks have one current attempt, record true outcomes and never restart on 
 }, async () => {
   const started = performance.now();
   const totals: Partial<TaskCounts> = {};
-  const fared = new Map<Fate, number>();
+  const fared = new Map<PodFault, number>();
   const seeds = isLong ? 2_000 : 25;
   for (let seed = 1; seed <= seeds; seed += 1) {
     const run = await simulateTasks(seed);
@@ -29,7 +29,7 @@ test("tasks have one current attempt, record true outcomes and never restart on 
   // Ensure that the run exercised enough failures to be meaningful.
   for (const count of [moved, failed, refusals, decided, needsReconciliation])
     expect(count).toBeGreaterThan(seeds / 10);
-  for (const fate of fates) expect(fared.get(fate)).toBeGreaterThan(seeds / 2);
+  for (const fate of podFaults) expect(fared.get(fate)).toBeGreaterThan(seeds / 2);
 });
 
 test("produces an identical trace for the same seed", async () => {

@@ -18,9 +18,15 @@ import { makeSimHttp } from "./coordinator-http.ts";
 import { makeDice } from "./dice.ts";
 import { makeNetwork } from "./network.ts";
 import { makeRecorder } from "./recorder.ts";
-import { judgeTask } from "./task-checker.ts";
+import { checkTaskUpdate } from "./task-checker.ts";
 import { checkLiveness } from "./task-liveness.ts";
-import { type Deeds, type Fate, makePods, type UnknownEffects, type Workload } from "./task-pods.ts";
+import {
+  type TaskExecution,
+  type PodFault,
+  makePods,
+  type UnknownEffects,
+  type Workload,
+} from "./task-pods.ts";
 import { makeTaskReplica, type TaskReplica } from "./task-replica.ts";
 import { makeActor, makeTrueTime, trueClock } from "./time.ts";
 
@@ -30,7 +36,7 @@ const minuteMs = 60_000;
 const lease = { durationSeconds: 6, renewIntervalSeconds: 2 };
 /** Duration of fault injection, and maximum duration of one fault. */
 const chaosMs = 90_000;
-const mishapMost = 15_000;
+const maxFaultMs = 15_000;
 
 interface TaskViolation {
   /** See docs/development/mutants.md. */
@@ -52,7 +58,7 @@ export interface TaskCounts {
 export interface SimulatedTasks {
   violations: TaskViolation[];
   counts: TaskCounts;
-  fared: ReadonlyMap<Fate, number>;
+  fared: ReadonlyMap<PodFault, number>;
 }
 
 export const simulateTasks = async (
@@ -77,9 +83,9 @@ export const simulateTasks = async (
   };
   const say = (what: string) => note(time.now(), what);
   /** Token of the request being handled. */
-  const speaking = new AsyncLocalStorage<bigint>();
-  const deeds = new Map<string, Deeds>();
-  const deedsOf = (task: string): Deeds => {
+  const requestToken = new AsyncLocalStorage<bigint>();
+  const deeds = new Map<string, TaskExecution>();
+  const deedsOf = (task: string): TaskExecution => {
     const known = deeds.get(task) ?? { steps: new Set(), ends: new Map() };
     deeds.set(task, known);
     return known;
@@ -100,7 +106,7 @@ export const simulateTasks = async (
     const { at, retryDelays = [] } = latest.get(name) ?? {};
     if (at !== undefined && after.attemptsStarted > before.attemptsStarted) retryDelays.push(time.now() - at);
     latest.set(name, { task: after, at: time.now(), retryDelays });
-    const wrong = judgeTask(before, after, deedsOf(name), speaking.getStore());
+    const wrong = checkTaskUpdate(before, after, deedsOf(name), requestToken.getStore());
     if (hasEnded(before) && !hasEnded(after)) {
       failures.set(name, 0);
       if (after.checkpoint === undefined) deedsOf(name).steps.clear();
@@ -133,7 +139,7 @@ export const simulateTasks = async (
     clock: trueClock(time),
     random: makeFakeRandom(seed),
     onCommit,
-    remembers: false,
+    recordRequests: false,
   });
   const admin = makeKubeClient(api.transport({ name: "admin" }));
 
@@ -143,9 +149,9 @@ export const simulateTasks = async (
       .map(({ token, resendable }) => ({ tokens: [token], inFlight: false, resendable })),
     checkpointTokens: [],
   });
-  const replicaDeps = { seed, time, dice, network, api, speaking, activity };
+  const replicaDeps = { seed, time, dice, network, api, speaking: requestToken, activity };
   const replicas: TaskReplica[] = [];
-  const fared = new Map<Fate, number>();
+  const fared = new Map<PodFault, number>();
   const pods = makePods({
     time,
     dice,
@@ -204,9 +210,9 @@ export const simulateTasks = async (
   };
   const retry = { action: "retry", fromStart: false, reason: "it is needed" } as const;
 
-  const mishap = (): void => {
+  const injectFault = (): void => {
     const replica = dice.pick(...(replicas as [TaskReplica]));
-    const forMs = dice.pick(500, 3_000, mishapMost);
+    const forMs = dice.pick(500, 3_000, maxFaultMs);
     const end = (heal: () => void) => time.at(time.now() + forMs, heal);
     switch (dice.int(0, 8)) {
       case 0:
@@ -222,7 +228,7 @@ export const simulateTasks = async (
         const name = dice.pick(...(names as [string]));
         const token = (latest.get(name)?.task ?? newTask).generation;
         effects.set(name, { resource: resources.get(name) ?? "", token, resendable: dice.chance(0.3) });
-        return void time.at(time.now() + mishapMost, () => effects.delete(name));
+        return void time.at(time.now() + maxFaultMs, () => effects.delete(name));
       }
       case 5:
       case 6:
@@ -239,25 +245,25 @@ export const simulateTasks = async (
         );
     }
   };
-  for (let at = 5_000; at < chaosMs; at += dice.int(500, 7_000)) time.at(at, mishap);
-  await time.run(chaosMs + mishapMost);
+  for (let at = 5_000; at < chaosMs; at += dice.int(500, 7_000)) time.at(at, injectFault);
+  await time.run(chaosMs + maxFaultMs);
   state.isCalm = true;
 
   const found = async (name: string): Promise<Task> => {
     const read = await admin.get(fencedTaskKind, { namespace, name });
     return read.outcome === "found" ? readTask(read.object.status) : newTask;
   };
-  const stands = new Map<string, Task>();
+  const finalTasks = new Map<string, Task>();
   for (let rounds = 0; rounds < 40; rounds += 1) {
-    for (const name of names) stands.set(name, await found(name));
-    const open = [...stands].filter(([, task]) => task.state !== "Succeeded");
+    for (const name of names) finalTasks.set(name, await found(name));
+    const open = [...finalTasks].filter(([, task]) => task.state !== "Succeeded");
     if (open.length === 0) break;
     for (const [name, task] of open) if (hasEnded(task)) void decide(name, retry);
     await time.run(time.now() + 15_000);
   }
-  for (const [name, { state: stood, reason }] of stands)
-    if (stood !== "Succeeded")
-      violations.push({ invariant: "stuck", message: `${name} is stuck in ${stood} (${reason})` });
+  for (const [name, { state: finalState, reason }] of finalTasks)
+    if (finalState !== "Succeeded")
+      violations.push({ invariant: "stuck", message: `${name} is stuck in ${finalState} (${reason})` });
   const retryDelays = (name: string) => latest.get(name)?.retryDelays ?? [];
   const report = (invariant: string, message: string) => void violations.push({ invariant, message });
   await checkLiveness({ time, dice, admin, create, read: found, retryDelays, report }, seed);

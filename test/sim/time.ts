@@ -8,7 +8,7 @@ import { type Clock, sleepBy } from "../../src/runtime/clock.ts";
  */
 const settle = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
-interface Due {
+interface ScheduledTimer {
   at: number;
   order: number;
   fire: (() => void) | undefined;
@@ -25,9 +25,9 @@ export interface TrueTime {
 }
 
 /** A heap by time, then by order of creation. */
-const makeDues = () => {
-  const heap: Due[] = [];
-  const before = (a: Due | undefined, b: Due | undefined): boolean =>
+const makeTimerHeap = () => {
+  const heap: ScheduledTimer[] = [];
+  const before = (a: ScheduledTimer | undefined, b: ScheduledTimer | undefined): boolean =>
     a !== undefined && b !== undefined && (a.at < b.at || (a.at === b.at && a.order < b.order));
   const swap = (i: number, j: number) => {
     const [a, b] = [heap[i], heap[j]];
@@ -36,8 +36,8 @@ const makeDues = () => {
     heap[j] = a;
   };
   return {
-    first: (): Due | undefined => heap[0],
-    push(due: Due) {
+    first: (): ScheduledTimer | undefined => heap[0],
+    push(due: ScheduledTimer) {
       heap.push(due);
       for (let i = heap.length - 1; i > 0; ) {
         const parent = (i - 1) >> 1;
@@ -61,16 +61,16 @@ const makeDues = () => {
 };
 
 /** More timers than this at one instant indicate a busy loop. */
-const stillMost = 20_000;
+const maxTimersPerInstant = 20_000;
 
 export const makeTrueTime = (): TrueTime => {
-  const dues = makeDues();
+  const dues = makeTimerHeap();
   let now = 0;
   let orders = 0;
   let steps = 0;
 
   const at = (ms: number, fire: () => void): (() => void) => {
-    const due: Due = { at: Math.max(ms, now), order: orders++, fire };
+    const due: ScheduledTimer = { at: Math.max(ms, now), order: orders++, fire };
     dues.push(due);
     return () => {
       due.fire = undefined;
@@ -87,7 +87,7 @@ export const makeTrueTime = (): TrueTime => {
         dues.pop();
         if (due.fire === undefined) continue;
         steps = due.at > now ? 0 : steps + 1;
-        if (steps > stillMost)
+        if (steps > maxTimersPerInstant)
           throw new Error(`simulated time is stuck at ${now} ms: timers are in a busy loop`);
         now = due.at;
         due.fire();

@@ -4,11 +4,11 @@ import { TransportError } from "../../src/kube/errors.ts";
 import type { HttpRequest, Transport } from "../../src/kube/types.ts";
 import { makeLines } from "../../src/dev/memapi/lines.ts";
 import type { DurableBoundary } from "./boundary.ts";
-import { Broken, type Network, type Link } from "./network.ts";
+import { ConnectionReset, type Network, type Link } from "./network.ts";
 import type { Actor, TrueTime } from "./time.ts";
 
 /** Awaits `work`. Throws the error from `late` after `ms` on the actor's clock, or if `signal` aborts. */
-export const limited = async <T>(
+export const withActorTimeout = async <T>(
   actor: Actor,
   ms: number,
   signal: AbortSignal | undefined,
@@ -57,9 +57,9 @@ export const makeSimTransport = (
       throw new TransportError(false, "bad_config", "the file of the credential cannot be read");
     if (network.refused(links)) throw new TransportError(false, "unreachable", "connection refused");
     const work = network.carry(links, undefined, serve).catch((error: unknown) => {
-      throw error instanceof Broken ? new TransportError(true, "unreachable", error.message) : error;
+      throw error instanceof ConnectionReset ? new TransportError(true, "unreachable", error.message) : error;
     });
-    return limited(actor, requestMs, signal, work, lost);
+    return withActorTimeout(actor, requestMs, signal, work, lost);
   };
 
   return {
@@ -77,15 +77,15 @@ export const makeSimTransport = (
       signal.addEventListener("abort", abort);
       lines.onEnd = () => signal.removeEventListener("abort", abort);
       if (signal.aborted) abort();
-      let deaf = false;
+      let partitioned = false;
       let arrives = 0;
       let last = Promise.resolve();
       /** Delivers watch events in order. A partition drops them silently. */
       const deliver = (act: () => void) => {
         arrives = Math.max(arrives, time.now() + network.delayMs(links));
         time.at(arrives, () => {
-          deaf ||= links.some((link) => link.trouble().cutBack);
-          if (deaf) return;
+          partitioned ||= links.some((link) => link.trouble().cutBack);
+          if (partitioned) return;
           last = last.then(() => actor.gate()).then(act);
         });
       };
@@ -118,7 +118,7 @@ export const boundaryThrough = (
   ): Promise<T | { outcome: "unknown"; message: string }> => {
     if (network.refused(links)) return { outcome: "unknown", message: "connection refused" };
     try {
-      return await limited(actor, advanceMs, signal, network.carry(links, undefined, serve), lost);
+      return await withActorTimeout(actor, advanceMs, signal, network.carry(links, undefined, serve), lost);
     } catch (error) {
       return { outcome: "unknown", message: error instanceof Error ? error.message : String(error) };
     }

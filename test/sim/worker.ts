@@ -16,7 +16,7 @@ import type { Network, Link } from "./network.ts";
 import type { Turn } from "./plan.ts";
 import type { Recorder } from "./recorder.ts";
 import { type Actor, makeActor, type TrueTime } from "./time.ts";
-import { limited } from "./transports.ts";
+import { withActorTimeout } from "./transports.ts";
 
 export interface WorkerDeps {
   time: TrueTime;
@@ -51,7 +51,7 @@ export interface Worker {
 const writeMs = 8_000;
 
 /** One worker process: the production client and holder loop with their own clock and links. */
-export interface Station {
+export interface WorkerProcess {
   actor: Actor;
   identity: string;
   client: CoordinatorClient;
@@ -61,7 +61,7 @@ export interface Station {
   write(attempt: HolderId, token: bigint, transactionMs?: number): Promise<string>;
 }
 
-export const makeStation = (
+export const makeWorkerProcess = (
   deps: WorkerDeps,
   {
     name,
@@ -80,7 +80,7 @@ export const makeStation = (
     link: Link;
     boundaryLink: Link;
   },
-): Station => {
+): WorkerProcess => {
   const { time, network, recorder, replicas } = deps;
   const actor = makeActor(time, { name, rate });
   const dice = makeFakeRandom(seed);
@@ -104,7 +104,7 @@ export const makeStation = (
       const links = [boundaryLink, target.link];
       const { boundary } = target;
       const send = <T>(serve: () => Promise<T>) =>
-        limited(
+        withActorTimeout(
           actor,
           writeMs,
           undefined,
@@ -128,7 +128,7 @@ export const makeStation = (
   };
 };
 
-interface Kept {
+interface SavedGrant {
   identity: string;
   attempt: string;
   grant: Grant;
@@ -146,12 +146,12 @@ export const makeWorker = (deps: WorkerDeps, options: WorkerOptions): Worker => 
   let actor: Actor;
   let wait: WaitEvent | undefined;
   /** The current grant, like the agent's state file. */
-  let kept: Kept | undefined;
+  let kept: SavedGrant | undefined;
 
-  const start = (delayMs: number, resumed?: Kept): void => {
+  const start = (delayMs: number, resumed?: SavedGrant): void => {
     incarnation += 1;
     const seed = options.seed + incarnation;
-    const station = makeStation(deps, {
+    const station = makeWorkerProcess(deps, {
       name: `${name}.${incarnation}`,
       identity: resumed?.identity,
       resource,
@@ -164,7 +164,7 @@ export const makeWorker = (deps: WorkerDeps, options: WorkerOptions): Worker => 
     actor = self;
 
     /** Resumes the saved grant, writes once and releases it. */
-    const takeUp = async ({ attempt, grant, safeUntil }: Kept) => {
+    const resumeGrant = async ({ attempt, grant, safeUntil }: SavedGrant) => {
       const safeForMs = safeUntil - time.now();
       const holding = holder.hold({ resource, attempt, resume: { grant, safeForMs } });
       const end = await holding.granted;
@@ -176,7 +176,7 @@ export const makeWorker = (deps: WorkerDeps, options: WorkerOptions): Worker => 
     const run = async () => {
       await self.clock.sleep(delayMs);
       kept = undefined;
-      if (resumed !== undefined) await takeUp(resumed);
+      if (resumed !== undefined) await resumeGrant(resumed);
       for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) {
         kept = undefined;
         await self.clock.sleep(turn.thinkMs);

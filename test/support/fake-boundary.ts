@@ -1,4 +1,4 @@
-import type { BoundaryTrouble } from "../../src/boundary/access.ts";
+import type { BoundaryFailure } from "../../src/boundary/access.ts";
 import type { BoundaryDriver } from "../../src/boundary/definition.ts";
 import type { Advance, Boundary } from "../../src/boundary/port.ts";
 import type { HolderId } from "../../src/core/lease.ts";
@@ -22,20 +22,20 @@ export interface FakeBoundary {
   /** Injects `fault` into the next `times` advances. */
   fail(fault: BoundaryFault, times?: number): void;
   /** Sets the connection identity (such as a Secret version). A different identity counts as a different boundary. */
-  through(way: string): void;
+  through(connectionId: string): void;
   /** Makes the driver report the boundary as not ready, or ready again for undefined. */
-  unready(reason: BoundaryTrouble["reason"] | undefined): void;
+  unready(reason: BoundaryFailure["reason"] | undefined): void;
   /** Runs a callback once, just before the next `advance` is evaluated, to simulate a race. */
-  meanwhile(run: (() => Promise<void>) | undefined): void;
+  beforeNextAdvance(run: (() => Promise<void>) | undefined): void;
 }
 
 export const makeFakeBoundary = (): FakeBoundary => {
   let mark: { token: Token; holder: HolderId | undefined } = { token: noToken, holder: undefined };
   let closing: string | undefined;
   let faults: BoundaryFault[] = [];
-  let way = "secret/1";
-  let reason: BoundaryTrouble["reason"] | undefined;
-  let beside: (() => Promise<void>) | undefined;
+  let connectionId = "secret/1";
+  let reason: BoundaryFailure["reason"] | undefined;
+  let beforeAdvance: (() => Promise<void>) | undefined;
   const calls: string[] = [];
 
   const raised = (token: Token, holder: HolderId): Advance => {
@@ -49,8 +49,8 @@ export const makeFakeBoundary = (): FakeBoundary => {
   const boundary: Boundary = {
     async advance(token, holder) {
       calls.push(`${token} ${holder}`);
-      const run = beside;
-      beside = undefined;
+      const run = beforeAdvance;
+      beforeAdvance = undefined;
       await run?.();
       const fault = faults.shift();
       if (fault === "request-lost") return { outcome: "unknown", message: "connection reset" };
@@ -80,7 +80,7 @@ export const makeFakeBoundary = (): FakeBoundary => {
     boundary,
     driver: async () =>
       reason === undefined
-        ? { kind: "reached", boundary, through: way }
+        ? { kind: "reached", boundary, through: connectionId }
         : { kind: "unready", reason, message: `the boundary is ${reason}` },
     calls,
     mark: () => mark.token,
@@ -97,13 +97,13 @@ export const makeFakeBoundary = (): FakeBoundary => {
       faults = [...faults, ...Array.from({ length: times }, () => fault)];
     },
     through: (next) => {
-      way = next;
+      connectionId = next;
     },
     unready: (why) => {
       reason = why;
     },
-    meanwhile: (run) => {
-      beside = run;
+    beforeNextAdvance: (run) => {
+      beforeAdvance = run;
     },
   };
 };

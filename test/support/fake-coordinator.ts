@@ -1,5 +1,5 @@
 import type { CoordinatorClient, Reply } from "../../src/holder/client.ts";
-import type { ForceResult, Grant, ProblemAnswer, ReleaseResult, Term } from "../../src/holder/wire.ts";
+import type { ForceResult, Grant, ProblemResponse, ReleaseResult, Term } from "../../src/holder/wire.ts";
 import type { Token } from "../../src/core/token.ts";
 import type { Clock } from "../../src/runtime/clock.ts";
 
@@ -15,20 +15,23 @@ export interface Call {
 }
 
 /** A scripted result: a response body, a problem, or no response from the coordinator. */
-export type Said<T> = { value: T } | { problem: ProblemAnswer } | { silent: string; lasting?: boolean };
+export type ScriptedReply<T> =
+  | { value: T }
+  | { problem: ProblemResponse }
+  | { silent: string; lasting?: boolean };
 
 export interface FakeCoordinator extends CoordinatorClient {
   /** Handlers that tests replace. By default the resource is free and every call succeeds. */
   answers: {
-    acquire: (call: Call) => Promise<Said<Grant>> | Said<Grant>;
-    renew: (call: Call) => Promise<Said<Term>> | Said<Term>;
-    release: (call: Call) => Promise<Said<ReleaseResult>> | Said<ReleaseResult>;
+    acquire: (call: Call) => Promise<ScriptedReply<Grant>> | ScriptedReply<Grant>;
+    renew: (call: Call) => Promise<ScriptedReply<Term>> | ScriptedReply<Term>;
+    release: (call: Call) => Promise<ScriptedReply<ReleaseResult>> | ScriptedReply<ReleaseResult>;
   };
   calls: Call[];
   count: (verb: Call["verb"]) => number;
 }
 
-export const grantOf = (token: bigint, more: Partial<Grant> = {}): { value: Grant } => ({
+export const grantReply = (token: bigint, more: Partial<Grant> = {}): { value: Grant } => ({
   value: {
     token: token as Token,
     holder: "user:abc/attempt",
@@ -39,14 +42,14 @@ export const grantOf = (token: bigint, more: Partial<Grant> = {}): { value: Gran
   },
 });
 
-export const termOf = (leaseDurationMs = 15_000, renewAfterMs = 5000): { value: Term } => ({
+export const renewalReply = (leaseDurationMs = 15_000, renewAfterMs = 5000): { value: Term } => ({
   value: { leaseDurationMs, renewAfterMs },
 });
 
-export const problemOf = (
-  code: ProblemAnswer["code"],
-  more: Partial<ProblemAnswer> = {},
-): { problem: ProblemAnswer } => ({
+export const problemReply = (
+  code: ProblemResponse["code"],
+  more: Partial<ProblemResponse> = {},
+): { problem: ProblemResponse } => ({
   problem: { code, detail: `${code}, says the test`, ...more },
 });
 
@@ -57,35 +60,35 @@ export const hangs = (): Promise<never> => new Promise(() => {});
 export const makeFakeCoordinator = (clock: Clock): FakeCoordinator => {
   const calls: Call[] = [];
   const answers: FakeCoordinator["answers"] = {
-    acquire: () => grantOf(1n),
-    renew: () => termOf(),
+    acquire: () => grantReply(1n),
+    renew: () => renewalReply(),
     release: () => ({ value: { released: true } }),
   };
 
-  const answered = async <T>(
+  const dispatch = async <T>(
     call: Call,
-    answer: (call: Call) => Promise<Said<T>> | Said<T>,
+    answer: (call: Call) => Promise<ScriptedReply<T>> | ScriptedReply<T>,
     signal: AbortSignal | undefined,
   ): Promise<Reply<T>> => {
     calls.push(call);
     const sentAt = clock.mono();
     if (signal?.aborted) return { kind: "silent", message: "aborted", lasting: false };
     const ended = new AbortController();
-    const { promise, resolve } = Promise.withResolvers<Said<T>>();
+    const { promise, resolve } = Promise.withResolvers<ScriptedReply<T>>();
     const cancel = clock.timer(call.timeoutMs, () =>
       resolve({ silent: `no answer in ${call.timeoutMs} ms` }),
     );
     signal?.addEventListener("abort", () => resolve({ silent: "aborted" }), { signal: ended.signal });
     Promise.resolve(answer(call)).then(resolve, () => resolve({ silent: "the scripted handler failed" }));
-    const said = await promise;
+    const scripted = await promise;
     cancel();
     ended.abort();
-    if ("value" in said) return { kind: "ok", sentAt, value: said.value };
-    if ("problem" in said) return { kind: "refused", problem: said.problem };
-    return { kind: "silent", message: said.silent, lasting: said.lasting ?? false };
+    if ("value" in scripted) return { kind: "ok", sentAt, value: scripted.value };
+    if ("problem" in scripted) return { kind: "refused", problem: scripted.problem };
+    return { kind: "silent", message: scripted.silent, lasting: scripted.lasting ?? false };
   };
 
-  const callOf = (
+  const buildCall = (
     verb: Call["verb"],
     resource: string,
     body: { attempt: string; token?: Token; waitMs?: number },
@@ -105,11 +108,11 @@ export const makeFakeCoordinator = (clock: Clock): FakeCoordinator => {
     calls,
     count: (verb) => calls.filter((call) => call.verb === verb).length,
     acquire: (resource, body, timeoutMs, signal) =>
-      answered(callOf("acquire", resource, body, timeoutMs), (call) => answers.acquire(call), signal),
+      dispatch(buildCall("acquire", resource, body, timeoutMs), (call) => answers.acquire(call), signal),
     renew: (resource, body, timeoutMs, signal) =>
-      answered(callOf("renew", resource, body, timeoutMs), (call) => answers.renew(call), signal),
+      dispatch(buildCall("renew", resource, body, timeoutMs), (call) => answers.renew(call), signal),
     release: (resource, body, timeoutMs, signal) =>
-      answered(callOf("release", resource, body, timeoutMs), (call) => answers.release(call), signal),
+      dispatch(buildCall("release", resource, body, timeoutMs), (call) => answers.release(call), signal),
     owner: async () => ({
       kind: "ok",
       sentAt: clock.mono(),

@@ -7,7 +7,13 @@ import type { FakeClock } from "./clock.ts";
  * The fault for one request. `lost` applies it but drops the response. `lateMs` delays the request (`there`) or the
  * response (`back`).
  */
-export type Fate = "fine" | "lost" | "refused" | "down" | "hangs" | { lateMs: number; way: "there" | "back" };
+export type RequestFault =
+  | "fine"
+  | "lost"
+  | "refused"
+  | "down"
+  | "hangs"
+  | { lateMs: number; way: "there" | "back" };
 
 const forever = (signal: AbortSignal | undefined): Promise<never> =>
   new Promise((_resolve, reject) => {
@@ -44,34 +50,34 @@ export const makeLeaseServer = (clock: FakeClock) => {
   };
 
   /** Creates a client that calls the given function to choose the fault for each request. */
-  const client = (fate: (verb: string) => Fate): ElectionOptions["client"] => {
+  const client = (chooseFault: (verb: string) => RequestFault): ElectionOptions["client"] => {
     const write = async (verb: "create" | "update", draft: unknown, signal: AbortSignal | undefined) => {
       requests.push(verb);
-      const met = fate(verb);
-      if (met === "down") return { outcome: "unavailable", message: "no connection" } as const;
-      if (met === "refused") return { outcome: "refused", status: 403, message: "forbidden" } as const;
-      if (met === "hangs") {
+      const fault = chooseFault(verb);
+      if (fault === "down") return { outcome: "unavailable", message: "no connection" } as const;
+      if (fault === "refused") return { outcome: "refused", status: 403, message: "forbidden" } as const;
+      if (fault === "hangs") {
         await forever(signal).catch(() => {});
         return { outcome: "unknown", message: "no answer" } as const;
       }
       const sent: Draft<LeaseObject> = JSON.parse(JSON.stringify(draft));
       // A delayed request is applied even if the sender has given up.
-      if (typeof met === "object" && met.way === "there") await clock.sleep(met.lateMs);
+      if (typeof fault === "object" && fault.way === "there") await clock.sleep(fault.lateMs);
       const result = writes[verb](sent);
-      if (typeof met === "object" && met.way === "back") await clock.sleep(met.lateMs);
-      if (met === "lost" || signal?.aborted)
+      if (typeof fault === "object" && fault.way === "back") await clock.sleep(fault.lateMs);
+      if (fault === "lost" || signal?.aborted)
         return { outcome: "unknown", message: "connection reset" } as const;
       return result;
     };
     return {
       get: async (kind, _ref, signal) => {
         requests.push("get");
-        const met = fate("get");
-        if (met === "hangs") return forever(signal);
-        if (met === "down" || met === "refused") throw new Error("no connection");
-        if (typeof met === "object" && met.way === "there") await clock.sleep(met.lateMs, signal);
+        const fault = chooseFault("get");
+        if (fault === "hangs") return forever(signal);
+        if (fault === "down" || fault === "refused") throw new Error("no connection");
+        if (typeof fault === "object" && fault.way === "there") await clock.sleep(fault.lateMs, signal);
         const now = lease;
-        if (typeof met === "object" && met.way === "back") await clock.sleep(met.lateMs, signal);
+        if (typeof fault === "object" && fault.way === "back") await clock.sleep(fault.lateMs, signal);
         return now ? { outcome: "found", object: kind.parse(now) } : { outcome: "absent" };
       },
       create: async (kind, draft, signal) => typed(kind, await write("create", draft, signal)),

@@ -35,8 +35,8 @@ const rules = async (): Promise<string> => {
 };
 
 export const startPrometheus = async (): Promise<Prometheus> => {
-  const folder = await mkdtemp(path.join(tmpdir(), "fenceline-prometheus-"));
-  const file = (name: string) => path.join(folder, name);
+  const directory = await mkdtemp(path.join(tmpdir(), "fenceline-prometheus-"));
+  const file = (name: string) => path.join(directory, name);
   const read = async (targets: readonly string[]) => {
     // Write atomically, because Prometheus reloads the file on every change.
     await writeFile(file("targets.new"), JSON.stringify([{ targets }]));
@@ -75,7 +75,7 @@ export const startPrometheus = async (): Promise<Prometheus> => {
     { stdio: ["ignore", "ignore", "inherit"] },
   );
   const exited = once(child, "exit");
-  const ask = async (route: string): Promise<unknown> => {
+  const getJson = async (route: string): Promise<unknown> => {
     const answer = await fetch(`http://${address}${route}`);
     if (!answer.ok) throw new Error(`${route}: ${answer.status}: ${await answer.text()}`);
     return answer.json();
@@ -89,13 +89,13 @@ export const startPrometheus = async (): Promise<Prometheus> => {
   return {
     read,
     async query(text) {
-      const { data } = (await ask(`/api/v1/query?query=${encodeURIComponent(text)}`)) as {
+      const { data } = (await getJson(`/api/v1/query?query=${encodeURIComponent(text)}`)) as {
         data: { result: Series[] };
       };
       return data.result;
     },
     async firing() {
-      const { data } = (await ask("/api/v1/alerts")) as {
+      const { data } = (await getJson("/api/v1/alerts")) as {
         data: { alerts: { state: string; labels: { alertname: string } }[] };
       };
       const names = data.alerts
@@ -106,7 +106,7 @@ export const startPrometheus = async (): Promise<Prometheus> => {
     async [Symbol.asyncDispose]() {
       child.kill("SIGKILL");
       await exited;
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
 };

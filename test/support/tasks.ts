@@ -8,10 +8,10 @@ import { silentLogger } from "../../src/runtime/logger.ts";
 import { makeMetrics } from "../../src/runtime/metrics.ts";
 import { makeTasks, type Tasks, type TasksDeps } from "../../src/task-store/tasks.ts";
 
-type Needed = Pick<TaskControllerDeps, "transport" | "clock" | "random">;
+type RequiredDeps = Pick<TaskControllerDeps, "transport" | "clock" | "random">;
 
 export const tasksFor = (
-  { transport, clock }: Omit<Needed, "random">,
+  { transport, clock }: Omit<RequiredDeps, "random">,
   record: TasksDeps["events"]["record"] = () => {},
 ): Tasks =>
   makeTasks({
@@ -24,7 +24,10 @@ export const tasksFor = (
   });
 
 /** Starts the task controller without leader election and returns a function that stops it. */
-export const leadTasks = (needed: Needed, more: Partial<TaskControllerDeps> = {}): (() => Promise<void>) => {
+export const leadTasks = (
+  needed: RequiredDeps,
+  more: Partial<TaskControllerDeps> = {},
+): (() => Promise<void>) => {
   const client = makeKubeClient(needed.transport);
   const leading = new AbortController();
   const running = runTasks(

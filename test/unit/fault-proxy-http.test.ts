@@ -34,7 +34,7 @@ interface Answer {
 }
 
 /** Sends an HTTP/1.1 request. `started` runs when the response headers arrive. */
-const ask = (
+const send = (
   method: string,
   path: string,
   body = "",
@@ -57,7 +57,7 @@ const ask = (
     request.end(body);
   });
 
-const put = (name = "orders") => ask("PUT", `${leases}/${name}`, "lease");
+const put = (name = "orders") => send("PUT", `${leases}/${name}`, "lease");
 
 const status = async (name: string) => (await put(name)).status;
 
@@ -65,7 +65,7 @@ const status = async (name: string) => (await put(name)).status;
 const watching = async () => {
   const state = { text: "", error: "", ended: false };
   const started = Promise.withResolvers<http.IncomingMessage>();
-  void ask("GET", `${leases}?watch=true`, "", "", (response) => {
+  void send("GET", `${leases}?watch=true`, "", "", (response) => {
     response.on("data", (chunk: Buffer) => (state.text += chunk.toString()));
     response.on("error", (error: NodeJS.ErrnoException) => (state.error = error.code ?? error.message));
     response.on("end", () => (state.ended = true));
@@ -74,7 +74,7 @@ const watching = async () => {
   return { state, response: await started.promise };
 };
 /** The statuses of twelve requests through a seeded proxy with a 50% fault rate. */
-const spoiled = async (seed: number) => {
+const sampleStatuses = async (seed: number) => {
   await using other = await startHttpProxy({
     target: upstream.url,
     tls: { ca: authority.cert },
@@ -89,7 +89,7 @@ const spoiled = async (seed: number) => {
 
 describe("HTTP proxy forwarding", () => {
   it("forwards method, path, body and response, and keeps connections alive", async () => {
-    const first = await ask("PUT", `${leases}/orders?fieldManager=me`, "the lease");
+    const first = await send("PUT", `${leases}/orders?fieldManager=me`, "the lease");
     expect(first).toMatchObject({ status: 200, text: "answer 1\n" });
     expect(upstream.seen[0]).toMatchObject({
       method: "PUT",
@@ -102,24 +102,24 @@ describe("HTTP proxy forwarding", () => {
 
   it("presents its client certificate unless the request has a bearer token", async () => {
     await put();
-    await ask("PUT", `${leases}/orders`, "", "mine");
+    await send("PUT", `${leases}/orders`, "", "mine");
     expect(upstream.seen.map(({ user }) => user)).toEqual(["cert:admin", "Bearer mine"]);
   });
 
   it("counts by verb and resource, as the audit log names them", async () => {
     const group = "/apis/fenceline.dev/v1alpha1";
-    await ask("GET", `${group}/namespaces/shop/fencedresources`);
-    await ask("GET", `${group}/fencedresources?limit=5`);
-    await ask("GET", `${group}/namespaces/shop/fencedresources/orders`);
-    await ask("PUT", `${group}/namespaces/shop/fencedresources/orders/status`);
-    await ask("PATCH", `${group}/fencedsequences/abc`);
-    await ask("DELETE", "/api/v1/namespaces/shop");
-    await ask("DELETE", "/api/v1/namespaces/shop/pods");
-    await ask("PUT", "/api/v1/namespaces/shop/finalize");
-    await ask("POST", "/apis/authentication.k8s.io/v1/tokenreviews");
-    await ask("POST", "/api/v1/namespaces/shop/serviceaccounts/me/token");
-    await ask("POST", "/v1/namespaces/shop/resources/orders/acquire");
-    await ask("GET", "/version");
+    await send("GET", `${group}/namespaces/shop/fencedresources`);
+    await send("GET", `${group}/fencedresources?limit=5`);
+    await send("GET", `${group}/namespaces/shop/fencedresources/orders`);
+    await send("PUT", `${group}/namespaces/shop/fencedresources/orders/status`);
+    await send("PATCH", `${group}/fencedsequences/abc`);
+    await send("DELETE", "/api/v1/namespaces/shop");
+    await send("DELETE", "/api/v1/namespaces/shop/pods");
+    await send("PUT", "/api/v1/namespaces/shop/finalize");
+    await send("POST", "/apis/authentication.k8s.io/v1/tokenreviews");
+    await send("POST", "/api/v1/namespaces/shop/serviceaccounts/me/token");
+    await send("POST", "/v1/namespaces/shop/resources/orders/acquire");
+    await send("GET", "/version");
     await put();
     await put();
     expect(proxy.counts()).toEqual({
@@ -202,7 +202,7 @@ describe("HTTP proxy, faults", () => {
     [500, "InternalError"],
   ])("returns a %i Status without contacting the server", async (status, reason) => {
     using _ = proxy.answer({ verb: "list", resource: "leases" }, { status });
-    const answer = await ask("GET", leases);
+    const answer = await send("GET", leases);
     expect(answer.status).toBe(status);
     expect(JSON.parse(answer.text)).toMatchObject({ kind: "Status", code: status, reason });
     expect(answer.headers["retry-after"]).toBe(status === 429 ? "1" : undefined);
@@ -212,7 +212,7 @@ describe("HTTP proxy, faults", () => {
 
   it("responds to a watch with 200 and an ERROR event", async () => {
     using _ = proxy.errorEvent(watch, { status: 410 });
-    const answer = await ask("GET", `${leases}?watch=true`);
+    const answer = await send("GET", `${leases}?watch=true`);
     expect(answer.status).toBe(200);
     expect(JSON.parse(answer.text)).toMatchObject({
       type: "ERROR",
@@ -248,7 +248,7 @@ describe("HTTP proxy, faults", () => {
 
   it("truncates a non-streaming response", async () => {
     using _ = proxy.truncate({ verb: "list" });
-    expect(await ask("GET", leases)).toMatchObject({ status: 200, text: "answ", error: "ECONNRESET" });
+    expect(await send("GET", leases)).toMatchObject({ status: 200, text: "answ", error: "ECONNRESET" });
   });
 
   it("drops a request before forwarding it", async () => {
@@ -346,10 +346,10 @@ describe("HTTP proxy, faults", () => {
   });
 
   it("injects random faults deterministically per seed", async () => {
-    const first = await spoiled(7);
+    const first = await sampleStatuses(7);
     expect(new Set(first)).toEqual(new Set([200, 500]));
-    expect(await spoiled(7)).toEqual(first);
-    expect(await spoiled(8)).not.toEqual(first);
+    expect(await sampleStatuses(7)).toEqual(first);
+    expect(await sampleStatuses(8)).not.toEqual(first);
   });
 
   it("applies and heals TCP faults on client connections", async () => {

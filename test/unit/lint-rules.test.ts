@@ -21,9 +21,9 @@ interface Sample {
 }
 
 let count = 0;
-const sample = (name: string, folder: string, source: string, rule?: string): Sample => {
+const sample = (name: string, directory: string, source: string, rule?: string): Sample => {
   count += 1;
-  return { name, file: `src/${folder}/sample${count}.ts`, source, ...(rule !== undefined && { rule }) };
+  return { name, file: `src/${directory}/sample${count}.ts`, source, ...(rule !== undefined && { rule }) };
 };
 
 const imports = "eslint(no-restricted-imports)";
@@ -31,13 +31,13 @@ const globals = "eslint(no-restricted-globals)";
 const properties = "eslint(no-restricted-properties)";
 const use = (module: string) => `import { value } from "${module}";\nexport const used = value;\n`;
 
-const forbiddenImports = folders.flatMap((folder) => [
+const forbiddenImports = folders.flatMap((directory) => [
   ...folders
-    .filter((other) => other !== folder && allowedImports[folder]?.includes(other) !== true)
+    .filter((other) => other !== directory && allowedImports[directory]?.includes(other) !== true)
     .map((other) =>
-      sample(`src/${folder} may not import src/${other}`, folder, use(`../${other}/value.ts`), imports),
+      sample(`src/${directory} may not import src/${other}`, directory, use(`../${other}/value.ts`), imports),
     ),
-  sample(`src/${folder} may not import src/main.ts`, folder, use("../main.ts"), imports),
+  sample(`src/${directory} may not import src/main.ts`, directory, use("../main.ts"), imports),
 ]);
 const importForms = [
   ["a type", 'import type { Value } from "../kube/value.ts";\nexport type Used = Value;\n'],
@@ -46,23 +46,23 @@ const importForms = [
   ["a deeper file", use("../kube/inner/value.ts")],
 ].map(([what = "", source = ""]) => sample(`a forbidden import as ${what}`, "holder", source, imports));
 
-const packages = folders.flatMap((folder) => [
-  ...(folder === "kube"
+const packages = folders.flatMap((directory) => [
+  ...(directory === "kube"
     ? []
     : [
         sample(
-          `src/${folder} may not import @kubernetes/client-node`,
-          folder,
+          `src/${directory} may not import @kubernetes/client-node`,
+          directory,
           'import { KubeConfig } from "@kubernetes/client-node";\nexport const used = KubeConfig;\n',
           imports,
         ),
       ]),
-  ...(folder === "postgres"
+  ...(directory === "postgres"
     ? []
     : [
         sample(
-          `src/${folder} may not import pg`,
-          folder,
+          `src/${directory} may not import pg`,
+          directory,
           'import { Pool } from "pg";\nexport const used = Pool;\n',
           imports,
         ),
@@ -75,11 +75,11 @@ const pure = [
 ].map(([what, source = ""]) => sample(`src/core may not import ${what}`, "core", source, imports));
 
 const allowed = [
-  ...folders.map((folder) =>
+  ...folders.map((directory) =>
     sample(
-      `src/${folder} may import ${["its own", ...(allowedImports[folder] ?? [])].join(", ")}`,
-      folder,
-      [folder, ...(allowedImports[folder] ?? [])]
+      `src/${directory} may import ${["its own", ...(allowedImports[directory] ?? [])].join(", ")}`,
+      directory,
+      [directory, ...(allowedImports[directory] ?? [])]
         .map(
           (other, i) =>
             `import { value as value${i} } from "../${other}/value.ts";\nexport const used${i} = value${i};\n`,
@@ -99,7 +99,7 @@ const allowed = [
   sample("src/runtime may read the clock", "runtime", "export const now = () => Date.now();\n"),
 ];
 
-const clocks = ["core", "coordinator"].flatMap((folder) =>
+const clocks = ["core", "coordinator"].flatMap((directory) =>
   (
     [
       ["Date.now()", globals],
@@ -115,7 +115,7 @@ const clocks = ["core", "coordinator"].flatMap((folder) =>
       ["process.hrtime()", properties],
     ] as const
   ).map(([what, rule]) =>
-    sample(`src/${folder} may not use ${what}`, folder, `export const read = () => ${what};\n`, rule),
+    sample(`src/${directory} may not use ${what}`, directory, `export const read = () => ${what};\n`, rule),
   ),
 );
 
@@ -222,7 +222,7 @@ beforeAll(async () => {
     await cp(join(root, file), join(project, file));
   await symlink(join(root, "node_modules"), join(project, "node_modules"));
   const value = "export const value = 1;\nexport type Value = number;\n";
-  for (const folder of folders) await write(`src/${folder}/value.ts`, value);
+  for (const directory of folders) await write(`src/${directory}/value.ts`, value);
   await write("src/kube/inner/value.ts", value);
   await write("src/main.ts", value);
   for (const { file, source } of samples) await write(file, source);
@@ -239,18 +239,18 @@ const reported = (some: readonly Sample[]) =>
   some.map(({ name, file }) => ({ name, found: [...(found.get(file) ?? [])] }));
 const expected = (some: readonly Sample[]) =>
   some.map(({ name, rule }) => ({ name, found: rule === undefined ? [] : [rule] }));
-const row = (some: readonly Sample[], folder: string) =>
-  some.filter(({ file }) => file.startsWith(`src/${folder}/`));
+const row = (some: readonly Sample[], directory: string) =>
+  some.filter(({ file }) => file.startsWith(`src/${directory}/`));
 
-describe.each(folders)("src/%s", (folder) => {
+describe.each(folders)("src/%s", (directory) => {
   it("may import what allowedImports names", () => {
-    const some = row(allowed, folder);
+    const some = row(allowed, directory);
     expect(some.length).toBeGreaterThan(0);
     expect(reported(some)).toEqual(expected(some));
   });
 
   it("may not import other directories or their exclusive packages", () => {
-    const some = row([...forbiddenImports, ...packages, ...pure], folder);
+    const some = row([...forbiddenImports, ...packages, ...pure], directory);
     expect(some.length).toBeGreaterThan(1);
     expect(reported(some)).toEqual(expected(some));
   });

@@ -27,13 +27,13 @@ interface Component {
   licenses: { license: { name: string } }[];
 }
 
-let folder: string;
+let directory: string;
 /** A copy of the files that the build needs. */
 let source: string;
 
 /** Creates an application that depends only on `spec`, and installs it from its lock file as its CI would. */
 const installed = async (name: string, spec: string): Promise<string> => {
-  const project = join(folder, name);
+  const project = join(directory, name);
   await mkdir(project);
   await writeFile(join(project, "package.json"), '{ "private": true }');
   await npm(project, "install", "--package-lock-only", spec);
@@ -73,8 +73,8 @@ const olderNodes = async (): Promise<string[]> => {
 };
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), "fenceline-package-"));
-  source = join(folder, "source");
+  directory = await mkdtemp(join(tmpdir(), "fenceline-package-"));
+  source = join(directory, "source");
   const needed = [".npmrc", "package.json", "package-lock.json", "rolldown.config.ts", "tsconfig.json"];
   for (const name of [
     ...needed,
@@ -91,7 +91,7 @@ beforeAll(async () => {
     await cp(join(root, name), join(source, name), { recursive: true, verbatimSymlinks: true });
   await symlink(modules, join(source, "node_modules"));
 });
-afterAll(() => rm(folder, { recursive: true, force: true }));
+afterAll(() => rm(directory, { recursive: true, force: true }));
 
 it("has no dependency with an install script other than those denied in package.json", async () => {
   const read = async (name: string) => JSON.parse(await readFile(join(root, name), "utf8"));
@@ -215,17 +215,17 @@ test("rejects a paused worker", async () => {
   });
 
   it("has a controller that reads its configuration and contacts the API server", async () => {
-    const kubeconfig = join(folder, "kubeconfig");
+    const kubeconfig = join(directory, "kubeconfig");
     const cluster = { name: "none", cluster: { server: "https://127.0.0.1:1" } };
     const context = { name: "none", context: { cluster: "none", user: "none" } };
     const users = [{ name: "none", user: { token: "none" } }];
     const config = { "current-context": "none", clusters: [cluster], contexts: [context], users };
     await writeFile(kubeconfig, JSON.stringify(config));
     await writeFile(
-      join(folder, "config.yaml"),
+      join(directory, "config.yaml"),
       JSON.stringify({ kubeconfig: { file: kubeconfig }, certificate: { secret: "fenceline-tls" } }),
     );
-    await expect(fenceline("controller", "--config", join(folder, "config.yaml"))).rejects.toThrow(
+    await expect(fenceline("controller", "--config", join(directory, "config.yaml"))).rejects.toThrow(
       "API server https://127.0.0.1:1: connection refused (ECONNREFUSED)",
     );
   });

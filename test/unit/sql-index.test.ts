@@ -2,7 +2,7 @@ import { globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { migrations } from "../../src/postgres/migrations.ts";
-import { ownFunctions } from "../../src/postgres/schema/functions.ts";
+import { guardFunctions } from "../../src/postgres/schema/functions.ts";
 
 const schema = path.join(import.meta.dirname, "../../src/postgres/schema");
 
@@ -10,7 +10,7 @@ test("the schema's README links each SQL function to its current definition", as
   const files = migrations
     .flatMap(({ version }) => globSync(`v${version}/*.sql`, { cwd: schema }))
     .map((file) => ({ file, text: readFileSync(path.join(schema, file), "utf8") }));
-  const rows = ownFunctions(migrations).map(({ name, body, callers }) => {
+  const rows = guardFunctions(migrations).map(({ name, body, callers }) => {
     const file = files.findLast(
       ({ text }) => text.includes(`function fenceline.${name}(`) && text.includes(body),
     )?.file;

@@ -25,7 +25,7 @@ export interface GatewayDriverDeps {
 
 const evictAfterMs = 1_000;
 /** Keeps blocked advances from using all connections to the database. */
-const waitingMost = 2;
+const maxWaitingAdvances = 2;
 
 /** The high-water mark is created on the first check of a resource, and raised before each grant is returned. */
 export const makeGatewayDriver = ({
@@ -34,7 +34,7 @@ export const makeGatewayDriver = ({
   clock,
   onEvicted,
 }: GatewayDriverDeps): BoundaryDriver => {
-  const waiting = makeLimiter(waitingMost);
+  const waiting = makeLimiter(maxWaitingAdvances);
   return async ({ namespace, name, boundary: { advance } }) => {
     const resource = `${namespace}/${name}`;
     let through: string;

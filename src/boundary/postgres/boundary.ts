@@ -23,7 +23,7 @@ import {
 import { reopen } from "../../postgres/statements/reopen.ts";
 import { inPsql, type Statement } from "../../postgres/sql.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { Wanted } from "./install.ts";
+import type { DesiredGuard } from "./install.ts";
 import { type Advance, type Boundary, type Marks, unissued } from "../port.ts";
 import { takeDecisions } from "./decisions.ts";
 import { verifyGuard } from "./verification.ts";
@@ -42,32 +42,32 @@ export interface PostgresBoundaryDeps {
   /** Called for each terminated session. */
   onEvicted?: (pid: number) => void;
   /** The desired guard configuration. */
-  wanted: Wanted;
+  wanted: DesiredGuard;
   /** Omitted if the user manages the guard. */
   install?: Boundary["install"];
 }
 
 /** Lock timeout for an advance that has no wait slot. */
-const quickMs = 200;
+const quickLockTimeoutMs = 200;
 /** The server is considered unreachable after this long without a response. */
-const answerMs = 3_000;
+const responseTimeoutMs = 3_000;
 /** After a failover, a read sent to the old primary delays reopening for this long. */
 const readTimeoutMs = 5_000;
 const graceMs = 1000;
-const evictEveryMs = 100;
+const evictIntervalMs = 100;
 
-const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
+const asString = (value: unknown): string => (typeof value === "string" ? value : "");
 
 /** Maps a guard rejection to its outcome. Any other database error is `unknown`. */
-const outcomeOf = (error: unknown): Advance => {
+const classifyError = (error: unknown): Advance => {
   if (!(error instanceof DatabaseError)) throw error;
   switch (error.sqlstate) {
     case "FNC01":
-      return { outcome: "refused", mark: parseToken(textOf(error.detail["accepted"])) ?? noToken };
+      return { outcome: "refused", mark: parseToken(asString(error.detail["accepted"])) ?? noToken };
     case "FNC06":
-      return { outcome: "issuer_mismatch", issuer: textOf(error.detail["issuer"]) };
+      return { outcome: "issuer_mismatch", issuer: asString(error.detail["issuer"]) };
     case "FNC07":
-      return { outcome: "closed", closing: textOf(error.detail["closing"]) };
+      return { outcome: "closed", closing: asString(error.detail["closing"]) };
     default:
       return { outcome: "unknown", message: error.message };
   }
@@ -76,7 +76,7 @@ const outcomeOf = (error: unknown): Advance => {
 const isBusy = (error: unknown): boolean =>
   error instanceof DatabaseError && ["55P03", "40001", "40P01"].includes(error.sqlstate ?? "");
 
-const unmoved = (blockers: readonly Blocker[]): string =>
+const describeRemainingBlockers = (blockers: readonly Blocker[]): string =>
   blockers
     .filter(({ ended }) => !ended)
     .map(({ pid, prepared }) =>
@@ -98,16 +98,16 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
   const wait = async (
     token: Token,
     holder: HolderId,
-    begun: number,
+    startedAt: number,
     signal?: AbortSignal,
   ): Promise<Advance> => {
-    const leftMs = () => Math.max(1, Math.ceil(evictAfterMs + graceMs - (clock.mono() - begun)));
+    const leftMs = () => Math.max(1, Math.ceil(evictAfterMs + graceMs - (clock.mono() - startedAt)));
     let left: readonly Blocker[] = [];
     const done = new AbortController();
     // A session that is slow to exit is terminated repeatedly, but counted once.
     const counted = new Set<number>();
     const watch = async () => {
-      await clock.sleep(Math.max(0, evictAfterMs - (clock.mono() - begun)), done.signal);
+      await clock.sleep(Math.max(0, evictAfterMs - (clock.mono() - startedAt)), done.signal);
       for (;;) {
         // Not aborted when the advance succeeds, so that every terminated session is counted.
         left = await database.run(evict(resource), { urgent: true, withinMs: graceMs });
@@ -116,7 +116,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
             counted.add(pid);
             onEvicted?.(pid);
           }
-        await clock.sleep(evictEveryMs, done.signal);
+        await clock.sleep(evictIntervalMs, done.signal);
       }
     };
     const watching = watch().catch(() => undefined);
@@ -129,8 +129,8 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
       });
       return { outcome: "ok" };
     } catch (error) {
-      const outcome = outcomeOf(error);
-      const who = unmoved(left);
+      const outcome = classifyError(error);
+      const who = describeRemainingBlockers(left);
       if (outcome.outcome === "unknown" && who !== "")
         return { outcome: "unknown", message: `${outcome.message}; blocked by ${who}` };
       return outcome;
@@ -141,7 +141,10 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
   };
 
   /** Ignores database errors: older schemas lack effects and checkpoints, and `marks` reports outages. */
-  const ifKept = async <Row>(statement: Statement<Row>, options: RunOptions): Promise<Row | undefined> => {
+  const queryOptional = async <Row>(
+    statement: Statement<Row>,
+    options: RunOptions,
+  ): Promise<Row | undefined> => {
     try {
       return (await database.run(statement, options))[0];
     } catch (error) {
@@ -152,31 +155,36 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
 
   return {
     async advance(token, holder, signal) {
-      const begun = clock.mono();
+      const startedAt = clock.mono();
       try {
         await database.run(advance(resource, token, holder, issuer), {
-          lockMs: quickMs,
-          withinMs: answerMs,
+          lockMs: quickLockTimeoutMs,
+          withinMs: responseTimeoutMs,
           signal,
         });
         return { outcome: "ok" };
       } catch (error) {
         if (signal?.aborted) return { outcome: "unknown", message: "the request was aborted" };
-        if (!isBusy(error)) return outcomeOf(error);
+        if (!isBusy(error)) return classifyError(error);
       }
-      let give: () => void;
+      let releaseSlot: () => void;
       try {
-        give = await waiting.take(signal);
+        releaseSlot = await waiting.take(signal);
       } catch {
         return { outcome: "unknown", message: "the request was aborted" };
       }
       try {
-        return await wait(token, holder, begun + elapsed(begun, clock.mono()) - quickMs, signal);
+        return await wait(
+          token,
+          holder,
+          startedAt + elapsed(startedAt, clock.mono()) - quickLockTimeoutMs,
+          signal,
+        );
       } catch (error) {
         if (signal?.aborted) return { outcome: "unknown", message: "the request was aborted" };
         throw error;
       } finally {
-        give();
+        releaseSlot();
       }
     },
 
@@ -214,15 +222,16 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
       } catch (error) {
         if (signal?.aborted && !(error instanceof DatabaseError))
           return { outcome: "unknown", message: "the request was aborted" };
-        return outcomeOf(error);
+        return classifyError(error);
       }
     },
 
     takeDecisions: (signal) => takeDecisions(database, resource, signal),
-    openEffects: (options = {}) => ifKept(openEffects(resource), options),
-    taskActivity: () => ifKept(taskActivity(resource), {}),
-    adoptedEffects: async (tokens) => (await ifKept(adoptedEffects(resource, tokens), {}))?.adopted,
-    checkpointMs: async (signal) => (await ifKept(lastCheckpoint(resource), { signal }))?.ago ?? undefined,
+    openEffects: (options = {}) => queryOptional(openEffects(resource), options),
+    taskActivity: () => queryOptional(taskActivity(resource), {}),
+    adoptedEffects: async (tokens) => (await queryOptional(adoptedEffects(resource, tokens), {}))?.adopted,
+    checkpointMs: async (signal) =>
+      (await queryOptional(lastCheckpoint(resource), { signal }))?.ago ?? undefined,
 
     verify: (signal) => verifyGuard(database, resource, wanted, signal),
     ...(install !== undefined && { install }),

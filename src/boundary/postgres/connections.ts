@@ -20,7 +20,7 @@ export interface Connections {
   keep(connections: ReadonlySet<BoundaryConnection>): void;
 }
 
-const waitingMost = 2;
+const maxWaitingAdvances = 2;
 
 export const makeConnections = (clock: Pick<Clock, "timer">): Connections => {
   const known = new Map<string, BoundaryConnection>();
@@ -34,7 +34,7 @@ export const makeConnections = (clock: Pick<Clock, "timer">): Connections => {
       const connection = {
         database: openDatabase(parsed.address, clock),
         user: parsed.address.user,
-        waiting: makeLimiter(waitingMost),
+        waiting: makeLimiter(maxWaitingAdvances),
       };
       known.set(name, connection);
       return { ok: true, connection };

@@ -12,18 +12,18 @@ import { parseLogin } from "../../postgres/url.ts";
 import { type BoundaryConnection, type Connections, makeConnections } from "./connections.ts";
 import { inSecret, readCredential, type SecretRef } from "../../kube/database-login.ts";
 import { installGuard } from "./install.ts";
-import type { Boundary, Installed } from "../port.ts";
+import type { Boundary, InstallResult } from "../port.ts";
 import { makePostgresBoundary } from "./boundary.ts";
-import type { DriverDeps, Reached, RunningDriver } from "../definition.ts";
+import type { DriverDeps, DriverResult, RunningDriver } from "../definition.ts";
 
 /** Sessions that block an advance for this long are terminated. The advance times out 1 s later. */
 const evictAfterMs = 1_000;
-const lookEveryMs = 1_000;
-const lookWithinMs = 2_000;
+const pollIntervalMs = 1_000;
+const pollTimeoutMs = 2_000;
 /** Entries unused for this long are dropped: the resource was deleted or uses another boundary. */
-const forgottenMs = 300_000;
+const maxIdleMs = 300_000;
 
-interface ReachedBoundary {
+interface CachedBoundary {
   key: `${string}/${string}`;
   text: string;
   version: string;
@@ -37,7 +37,7 @@ interface ReachedBoundary {
 export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
   const { client, clock, issuer, namespace: system, metrics } = deps;
   const connections: Connections = makeConnections(clock);
-  const entries = new Map<string, ReachedBoundary>();
+  const entries = new Map<string, CachedBoundary>();
 
   const login = (resource: ResourceSpec, ref: SecretRef, signal?: AbortSignal) =>
     readCredential(client, system, resource.namespace, ref, signal);
@@ -48,7 +48,7 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
     ref: SecretRef,
     wanted: Parameters<typeof installGuard>[1],
     signal?: AbortSignal,
-  ): Promise<Installed> => {
+  ): Promise<InstallResult> => {
     const credential = await login(resource, ref, signal);
     if (credential.kind === "unready") return { outcome: "failed", message: credential.message };
     const parsed = parseLogin(credential.login);
@@ -61,13 +61,13 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
     }
   };
 
-  const forget = (): void => {
+  const dropIdle = (): void => {
     const now = clock.mono();
-    for (const [key, { usedAt }] of entries) if (elapsed(usedAt, now) >= forgottenMs) entries.delete(key);
+    for (const [key, { usedAt }] of entries) if (elapsed(usedAt, now) >= maxIdleMs) entries.delete(key);
     connections.keep(new Set([...entries.values()].map(({ connection }) => connection)));
   };
 
-  const reach = async (resource: ResourceSpec, signal: AbortSignal | undefined): Promise<Reached> => {
+  const reach = async (resource: ResourceSpec, signal: AbortSignal | undefined): Promise<DriverResult> => {
     const key = `${resource.namespace}/${resource.name}` as const;
     const { text } = resource.boundary;
     const { postgresql: spec, advance } = parseBoundary(text);
@@ -116,44 +116,44 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
       usedAt: clock.mono(),
       seen: undefined,
     });
-    forget();
+    dropIdle();
     return { kind: "reached", boundary, through: version };
   };
 
   /** Returns a fingerprint of each boundary's state, for change detection. */
-  const look = async (
+  const pollConnection = async (
     connection: BoundaryConnection,
-    of: readonly ReachedBoundary[],
+    of: readonly CachedBoundary[],
     signal: AbortSignal,
   ) => {
     try {
       const rows = await connection.database.run(marks(of.map(({ key }) => key)), {
-        withinMs: lookWithinMs,
+        withinMs: pollTimeoutMs,
         requireWritable: true,
         signal,
       });
-      const shown = new Map(
+      const fingerprints = new Map(
         rows.map((row) => [row.resource, `${row.closing ?? ""} ${row.granted} ${row.refused}`]),
       );
       // A reconcile that failed between two successful polls is repeated, too.
       const generation = connection.database.generation();
-      return (key: string) => `${generation} ${shown.get(key) ?? "missing"}`;
+      return (key: string) => `${generation} ${fingerprints.get(key) ?? "missing"}`;
     } catch (error) {
       if (!(error instanceof DatabaseError)) throw error;
       return () => "away";
     }
   };
 
-  const lookAtAll = async (
-    changed: (resource: ReachedBoundary["key"]) => void,
+  const pollAll = async (
+    changed: (resource: CachedBoundary["key"]) => void,
     signal: AbortSignal,
   ): Promise<void> => {
     const groups = Map.groupBy(entries.values(), ({ connection }) => connection);
     await Promise.all(
       [...groups].map(async ([connection, of]) => {
-        const shown = await look(connection, of, signal);
+        const fingerprints = await pollConnection(connection, of, signal);
         for (const entry of of) {
-          const seen = shown(entry.key);
+          const seen = fingerprints(entry.key);
           if (entry.seen !== seen) changed(entry.key);
           entry.seen = seen;
         }
@@ -174,8 +174,8 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
     async watch(changed, signal) {
       try {
         for (;;) {
-          await clock.sleep(lookEveryMs, signal);
-          await lookAtAll(changed, signal);
+          await clock.sleep(pollIntervalMs, signal);
+          await pollAll(changed, signal);
         }
       } catch (error) {
         if (!signal.aborted) throw error;

@@ -14,10 +14,10 @@ import {
   tableText,
   unlistedTables,
 } from "../../postgres/statements/guard.ts";
-import type { Installed } from "../port.ts";
+import type { InstallResult } from "../port.ts";
 
 /** The desired guard configuration. */
-export interface Wanted {
+export interface DesiredGuard {
   mode: "Hold" | "Once";
   advance: "OnGrant" | "OnFirstWrite";
   tables: readonly TableName[];
@@ -27,7 +27,7 @@ export interface Wanted {
 const lockMs = 10_000;
 
 /** Bypasses that Fenceline repairs. The others come from table ownership and privileges, which the user controls. */
-const ours: ReadonlySet<BypassKind> = new Set(["unguarded", "swapped", "trigger", "probe"]);
+const repairableKinds: ReadonlySet<BypassKind> = new Set(["unguarded", "swapped", "trigger", "probe"]);
 
 /** Closes the repairable bypasses of a resource's guard. */
 const repairGuard = async (
@@ -37,7 +37,7 @@ const repairGuard = async (
   signal?: AbortSignal,
 ): Promise<void> => {
   const closing = (await findBypasses(database, resource, tables))
-    .filter(({ kind, closeWith }) => ours.has(kind) && !closeWith.startsWith("--"))
+    .filter(({ kind, closeWith }) => repairableKinds.has(kind) && !closeWith.startsWith("--"))
     .map(({ closeWith }) => closeWith);
   for (const text of new Set(closing)) await database.run({ text, row: z.unknown() }, { lockMs, signal });
 };
@@ -62,7 +62,7 @@ export const repairAll = async (
 export const guardTables = async (
   database: Database,
   resource: string,
-  { mode, advance, tables }: Wanted,
+  { mode, advance, tables }: DesiredGuard,
   onGuarded: (table: TableName) => void = () => undefined,
   signal?: AbortSignal,
 ): Promise<void> => {
@@ -84,21 +84,21 @@ export const guardTables = async (
 
 export const installGuard = async (
   database: Database,
-  { resource, issuer, ...wanted }: Wanted & { resource: string; issuer: string },
+  { resource, issuer, ...wanted }: DesiredGuard & { resource: string; issuer: string },
   signal?: AbortSignal,
-): Promise<Installed> => {
-  let doing = "installing schema fenceline";
+): Promise<InstallResult> => {
+  let operation = "installing schema fenceline";
   try {
     await migrate(database);
-    doing = `guarding the tables of ${resource}`;
+    operation = `guarding the tables of ${resource}`;
     await guardTables(database, resource, wanted, undefined, signal);
-    doing = `granting role fenceline_issuer to ${issuer}`;
+    operation = `granting role fenceline_issuer to ${issuer}`;
     const [found] = await database.run(isIssuer(issuer), { signal });
     if (found?.issuer !== true) await database.run(grantIssuer(issuer), { signal });
     return { outcome: "ok" };
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
     const statements = error instanceof AdministratorNeeded ? `: ${error.statements.join("; ")}` : "";
-    return { outcome: "failed", message: `${doing}: ${error.message}${statements}` };
+    return { outcome: "failed", message: `${operation}: ${error.message}${statements}` };
   }
 };

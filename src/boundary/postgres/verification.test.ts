@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { repairOf } from "./verification.ts";
+import { suggestRepair } from "./verification.ts";
 
 test("quotes the table name in the suggested repair statement", () => {
   const probed = {
@@ -8,7 +8,7 @@ test("quotes the table name in the suggested repair statement", () => {
     stale: "00000",
     current: "00000",
   };
-  expect(repairOf(probed, "shop/orders", [])).toBe(
+  expect(suggestRepair(probed, "shop/orders", [])).toBe(
     `select fenceline.guard('shop."x''); drop table y; --"', 'shop/orders')`,
   );
 });

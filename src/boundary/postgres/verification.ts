@@ -6,14 +6,14 @@ import { type Bypass, findBypasses } from "../../postgres/statements/bypasses.ts
 import { probe, type Probed, type TableName } from "../../postgres/statements/guard.ts";
 import { mark, setting } from "../../postgres/statements/mark.ts";
 import { sql } from "../../postgres/sql.ts";
-import type { Wanted } from "./install.ts";
+import type { DesiredGuard } from "./install.ts";
 import type { Verification } from "../port.ts";
 
 /** Lock timeout for a probe that is queued behind an advance. */
 const lockMs = 1_000;
 
 /** The suggested fix for a table that failed the probe. */
-export const repairOf = (
+export const suggestRepair = (
   { relation, missing, stale, current }: Probed,
   resource: string,
   bypasses: readonly Bypass[],
@@ -38,7 +38,7 @@ export interface Examination extends GuardState {
 }
 
 /** Does not call any guard function. Returns undefined for an unknown resource. */
-const look = async (
+const readGuardState = async (
   database: Pick<Database, "run">,
   resource: string,
   tables: readonly TableName[],
@@ -61,25 +61,25 @@ const proves = (probed: Probed, granted: string, closed: boolean): boolean => {
   );
 };
 
-interface Tried {
+interface TableProbeResults {
   closed: boolean;
   probed: Examination["probed"];
 }
 
 /** Probes every guarded table in a transaction that is rolled back. */
-const tryTables = async (
+const probeTables = async (
   database: Pick<Database, "run">,
   resource: string,
   granted: string,
   signal?: AbortSignal,
-): Promise<Tried> => {
+): Promise<TableProbeResults> => {
   const [row] = await database.run(mark(resource), { signal });
   const closed = (row?.closing ?? null) !== null;
   const answers = await database.run(probe(resource), { lockMs, signal });
   return { closed, probed: answers.map((one) => ({ ...one, proven: proves(one, granted, closed) })) };
 };
 
-const opener = (resource: string, issuer: string | null): Bypass => ({
+const closedWarning = (resource: string, issuer: string | null): Bypass => ({
   kind: "closed",
   door: `${resource} is closed: the database was restarted, restored or replaced, and every token is rejected until it is reopened`,
   state: "warning",
@@ -98,12 +98,12 @@ export const examine = async (
   resource: string,
   tables: readonly TableName[],
 ): Promise<Examination | undefined> => {
-  const seen = await look(database, resource, tables);
+  const seen = await readGuardState(database, resource, tables);
   // Skip the probe: a modified function cannot be trusted, and one without its privileges would fail.
   if (seen === undefined || seen.bypasses.some(({ kind }) => kind === "function" || kind === "rights"))
     return seen && { ...seen, probed: [] };
-  const { closed, probed } = await tryTables(database, resource, seen.granted);
-  const bypasses = closed ? [...seen.bypasses, opener(resource, seen.issuer)] : seen.bypasses;
+  const { closed, probed } = await probeTables(database, resource, seen.granted);
+  const bypasses = closed ? [...seen.bypasses, closedWarning(resource, seen.issuer)] : seen.bypasses;
   return { ...seen, bypasses, probed };
 };
 
@@ -115,11 +115,11 @@ const open = (what: string, closeWith: string, others = 0): Verification => ({
 export const verifyGuard = async (
   database: Pick<Database, "run">,
   resource: string,
-  wanted: Wanted,
+  wanted: DesiredGuard,
   signal?: AbortSignal,
 ): Promise<Verification> => {
   try {
-    const seen = await look(database, resource, wanted.tables, signal);
+    const seen = await readGuardState(database, resource, wanted.tables, signal);
     if (seen === undefined) return open("the guard is not installed", "run fenceline guard install");
     const { bypasses, mode, advance, granted } = seen;
     if (mode !== wanted.mode || advance !== wanted.advance)
@@ -130,13 +130,13 @@ export const verifyGuard = async (
     const [first, ...others] = bypasses.filter(({ state }) => state === "open");
     if (first !== undefined) return open(first.door, first.closeWith, others.length);
     // Probe last, so that bypasses are reported even while a table is locked.
-    const { closed, probed } = await tryTables(database, resource, granted, signal);
+    const { closed, probed } = await probeTables(database, resource, granted, signal);
     if (closed) return { outcome: "unknown", message: "the boundary is closed and about to be reopened" };
     const weak = probed.find(({ proven }) => !proven);
     if (weak === undefined) return { outcome: "proven" };
     return open(
       `${weak.relation} failed the probe with SQLSTATEs ${weak.missing}, ${weak.stale} and ${weak.current}`,
-      repairOf(weak, resource, bypasses),
+      suggestRepair(weak, resource, bypasses),
     );
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;

@@ -5,7 +5,7 @@ import { leaseAnnotations, guaranteeMeaning } from "../../api/names.ts";
 import type { WallTime } from "../../core/time.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
-import { resourceNamed } from "./get.ts";
+import { parseResourceArg } from "./get.ts";
 import { ago, holderText, leaseText, readOne, type ResourceView } from "../output/show.ts";
 import { columns, type Paint, paintFor, printable } from "../output/text.ts";
 import { explain } from "./why.ts";
@@ -64,7 +64,7 @@ export const describe = async (text: string, flags: ClusterFlags, deps: CliDeps)
   const { client, namespace, close } = connect(flags, deps);
   const paint = paintFor(deps.stdout, deps.env);
   try {
-    const one = await readOne(client, resourceNamed(text, namespace), () => deps.clock.wall());
+    const one = await readOne(client, parseResourceArg(text, namespace), () => deps.clock.wall());
     const now = deps.clock.wall();
     const { conditions = [], transfers = [] } = one.resource.status ?? {};
     const part = (title: string, rows: string[][]): string =>

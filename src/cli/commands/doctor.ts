@@ -9,7 +9,7 @@ import { type CheckReport, diagnose } from "../doctor/checks.ts";
 import { makeCluster } from "../doctor/cluster.ts";
 import { tableLogins } from "../../postgres/statements/logins.ts";
 import { CliError, exitCode } from "../errors.ts";
-import { record } from "./get.ts";
+import { serialize } from "./get.ts";
 import { type Paint, paintFor, printable } from "../output/text.ts";
 
 export interface DoctorFlags extends ClusterFlags, DatabaseFlags {
@@ -19,14 +19,14 @@ export interface DoctorFlags extends ClusterFlags, DatabaseFlags {
   output?: string;
 }
 
-const shown = {
+const resultStyles = {
   ok: { word: "ok", style: "green" },
   warning: { word: "warning", style: "yellow" },
   error: { word: "error", style: "red" },
   unknown: { word: "not checked", style: "yellow" },
 } as const;
 
-const width = Math.max(...Object.values(shown).map(({ word }) => word.length)) + 2;
+const width = Math.max(...Object.values(resultStyles).map(({ word }) => word.length)) + 2;
 
 /**
  * Renders the checks by group, each followed by its findings and fixes. Lines are not wrapped, so commands can be
@@ -37,7 +37,7 @@ export const reportText = (reports: readonly CheckReport[], paint: Paint): strin
   return [...Map.groupBy(reports, ({ group }) => group)]
     .map(([group, members]) => {
       const lines = members.flatMap(({ code, title, result, reason, findings }) => [
-        `  ${paint(shown[result].style, shown[result].word.padEnd(width))}${code}  ${title}`,
+        `  ${paint(resultStyles[result].style, resultStyles[result].word.padEnd(width))}${code}  ${title}`,
         ...(reason === undefined ? [] : [`${indent}${printable(reason)}`]),
         ...findings.flatMap(({ message, hint, accepted }) =>
           accepted
@@ -50,15 +50,15 @@ export const reportText = (reports: readonly CheckReport[], paint: Paint): strin
     .join("\n");
 };
 
-const againMs = 2_000;
+const retryIntervalMs = 2_000;
 
-const secondsOf = (text: string | undefined): number => {
+const parseWaitSeconds = (text: string | undefined): number => {
   if (text === undefined) return 0;
   if (/^\d{1,6}$/.test(text)) return Number(text);
   throw new CliError("usage", `--wait ${text}: expected a number of seconds`);
 };
 
-const isWell = (reports: readonly CheckReport[]): boolean =>
+const hasNoErrors = (reports: readonly CheckReport[]): boolean =>
   reports.every(({ result }) => result !== "error");
 
 /** A misspelled namespace has no resources, so every check would wrongly pass. */
@@ -78,7 +78,7 @@ export const doctor = async (flags: DoctorFlags, deps: CliDeps): Promise<number>
   if (worker !== undefined && !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(worker))
     throw new CliError("usage", `--as ${worker}: use namespace/serviceaccount`);
   const { clock, stdout } = deps;
-  const until = clock.mono() + secondsOf(flags.wait) * 1000;
+  const until = clock.mono() + parseWaitSeconds(flags.wait) * 1000;
   const { client, transport, local, close } = connect(flags, deps);
   if (local && (pre || worker !== undefined)) {
     await close();
@@ -91,23 +91,23 @@ export const doctor = async (flags: DoctorFlags, deps: CliDeps): Promise<number>
     flags.databaseUrlFile === undefined
       ? undefined
       : () => withDatabase(flags, deps, (database) => database.run(tableLogins));
-  const look = () => {
+  const runChecks = () => {
     const cluster = makeCluster({ client, transport, namespace: flags.namespace, now: () => clock.wall() });
     return diagnose(cluster, { version: deps.version, before: pre, worker, logins, local });
   };
   try {
     if (flags.namespace !== undefined && !pre && !local) await mustExist(client, flags.namespace);
-    let reports = await look();
-    while (!isWell(reports) && clock.mono() < until) {
-      await clock.sleep(againMs);
-      reports = await look();
+    let reports = await runChecks();
+    while (!hasNoErrors(reports) && clock.mono() < until) {
+      await clock.sleep(retryIntervalMs);
+      reports = await runChecks();
     }
     stdout.write(
       output === "json"
-        ? record({ checks: reports }, output)
+        ? serialize({ checks: reports }, output)
         : reportText(reports, paintFor(stdout, deps.env)),
     );
-    return isWell(reports) ? 0 : exitCode("failed", false);
+    return hasNoErrors(reports) ? 0 : exitCode("failed", false);
   } finally {
     await close();
   }

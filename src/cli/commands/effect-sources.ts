@@ -3,17 +3,17 @@ import { paths } from "../../api/http.ts";
 import { gatewayService } from "../../api/names.ts";
 import { decide } from "../../core/effect.ts";
 import { fencedResourceKind } from "../../kube/kinds.ts";
-import { type EffectName, type Ledger, standingOf } from "../../ledger/port.ts";
+import { type EffectName, type Ledger, withExpiredClaim } from "../../ledger/port.ts";
 import { makePostgresLedger } from "../../ledger/postgres.ts";
 import { type EffectRecord, effectRecord, type outcomes } from "../../ledger/record.ts";
-import { type JsonAnswer, NoAnswer } from "../../runtime/http/client.ts";
+import { type JsonResponse, NoAnswer } from "../../runtime/http/client.ts";
 import type { ClusterFlags } from "../cluster.ts";
-import { type CoordinatorFlags, reach } from "../coordinator.ts";
+import { type CoordinatorFlags, connectCoordinator } from "../coordinator.ts";
 import { type DatabaseFlags, namedDatabases, withDatabase } from "../database.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError } from "../errors.ts";
 import { useDev } from "../local.ts";
-import { ask, detailOf } from "./dev.ts";
+import { requestDev, errorDetail } from "./dev.ts";
 
 /** Access to the effect records of one ledger. */
 export interface EffectSource {
@@ -23,7 +23,7 @@ export interface EffectSource {
   decide(name: EffectName, decision: { state: (typeof outcomes)[number]; reason: string }): Promise<boolean>;
 }
 
-const inDatabase = (ledger: Ledger): EffectSource => ({
+const databaseSource = (ledger: Ledger): EffectSource => ({
   list: async (resource, all) => (await ledger.list({ resource, open: !all })).map(effectRecord),
   async find(name) {
     const entry = await ledger.read(name);
@@ -31,7 +31,7 @@ const inDatabase = (ledger: Ledger): EffectSource => ({
   },
   async decide(name, decision) {
     const entry = await ledger.read(name);
-    const decided = entry && decide(standingOf(entry), { ...decision, by: "" });
+    const decided = entry && decide(withExpiredClaim(entry), { ...decision, by: "" });
     return entry !== undefined && decided !== undefined && ledger.decide(entry, decision);
   },
 });
@@ -41,41 +41,41 @@ const effectsPath = (resource: string): string => {
   return `${paths.resource(namespace, name)}/effects`;
 };
 
-export const pathOf = ({ resource, name, id }: EffectName): string =>
+export const effectPath = ({ resource, name, id }: EffectName): string =>
   `${effectsPath(resource)}/${encodeURIComponent(name)}/${encodeURIComponent(id)}`;
 
-export const read = (answer: JsonAnswer): unknown => {
+export const read = (answer: JsonResponse): unknown => {
   if (answer.status === 200) return answer.body;
-  throw new CliError("failed", detailOf(answer));
+  throw new CliError("failed", errorDetail(answer));
 };
 
-const codeOf = ({ body }: JsonAnswer): unknown => (body as { code?: unknown } | undefined)?.code;
+const codeOf = ({ body }: JsonResponse): unknown => (body as { code?: unknown } | undefined)?.code;
 
-type SendJson = (request: Parameters<typeof ask>[1]) => Promise<JsonAnswer>;
+type SendJson = (request: Parameters<typeof requestDev>[1]) => Promise<JsonResponse>;
 
 const overHttp = (send: SendJson): Omit<EffectSource, "list"> => ({
   async find(name) {
-    const answer = await send({ method: "GET", path: pathOf(name) });
+    const answer = await send({ method: "GET", path: effectPath(name) });
     return codeOf(answer) === "unknown_effect" ? undefined : (read(answer) as EffectRecord);
   },
   async decide(name, { state: outcome, reason }) {
     const body = { outcome, reason };
-    const answer = await send({ method: "POST", path: `${pathOf(name)}/reconcile`, body });
+    const answer = await send({ method: "POST", path: `${effectPath(name)}/reconcile`, body });
     return codeOf(answer) !== "effect_ended" && (read(answer) as EffectRecord).state === outcome;
   },
 });
 
 /** The in-memory ledger of the local `fenceline dev`. */
-const inDev = (deps: CliDeps): EffectSource => ({
+const devSource = (deps: CliDeps): EffectSource => ({
   async list(resource, all) {
     const query = new URLSearchParams({
       ...(resource !== undefined && { resource }),
       ...(all && { all: "" }),
     });
-    const answer = await ask(deps, { method: "GET", path: `/dev/effects?${query.toString()}` });
+    const answer = await requestDev(deps, { method: "GET", path: `/dev/effects?${query.toString()}` });
     return (read(answer) as { items: EffectRecord[] }).items;
   },
-  ...overHttp((request) => ask(deps, request)),
+  ...overHttp((request) => requestDev(deps, request)),
 });
 
 /** Longer than the gateway's timeout for a probe. */
@@ -87,8 +87,8 @@ export const withGateway = async <T>(
   deps: CliDeps,
   use: (send: SendJson) => Promise<T>,
 ): Promise<T> => {
-  const access = await reach(flags, resource.split("/")[0] ?? "", deps, {
-    decides: true,
+  const access = await connectCoordinator(flags, resource.split("/")[0] ?? "", deps, {
+    isOperator: true,
     service: gatewayService,
   });
   try {
@@ -137,7 +137,7 @@ const gatewayResources = async (
   }
 };
 
-const inGateway = (send: SendJson, resources: readonly string[]): EffectSource => ({
+const gatewaySource = (send: SendJson, resources: readonly string[]): EffectSource => ({
   ...overHttp(send),
   async list(_resource, all) {
     const items: EffectRecord[] = [];
@@ -162,10 +162,10 @@ export const withEffects = async <T>(
   const dev = useDev(deps, [...databases, flags.kubeconfig, flags.context], "--database-url-file");
   if (dev === undefined && !databases.some(Boolean)) {
     const resources = await gatewayResources(resource, flags, deps);
-    return withGateway(flags, resources[0] ?? "", deps, (send) => use(inGateway(send, resources)));
+    return withGateway(flags, resources[0] ?? "", deps, (send) => use(gatewaySource(send, resources)));
   }
-  if (dev !== undefined && dev.databaseUrlFile === undefined) return use(inDev(deps));
+  if (dev !== undefined && dev.databaseUrlFile === undefined) return use(devSource(deps));
   const { databaseUrlFile } = dev ?? flags;
   const named = databaseUrlFile === undefined ? flags : { ...flags, databaseUrlFile };
-  return withDatabase(named, deps, (database) => use(inDatabase(makePostgresLedger(database))));
+  return withDatabase(named, deps, (database) => use(databaseSource(makePostgresLedger(database))));
 };

@@ -1,17 +1,17 @@
 /** `fenceline effects`: inspect and resolve external side effects. */
 import type { EffectState } from "../../core/effect.ts";
-import { type EffectName, listMost } from "../../ledger/port.ts";
+import { type EffectName, maxListedEffects } from "../../ledger/port.ts";
 import { type EffectRecord, outcomes } from "../../ledger/record.ts";
 import { shellWord } from "../../postgres/sql.ts";
 import type { ClusterFlags } from "../cluster.ts";
 import type { CoordinatorFlags } from "../coordinator.ts";
 import { type DatabaseFlags, fileText } from "../database.ts";
 import type { CliDeps } from "../deps.ts";
-import { type EffectSource, pathOf, read, withEffects, withGateway } from "./effect-sources.ts";
+import { type EffectSource, effectPath, read, withEffects, withGateway } from "./effect-sources.ts";
 import { CliError } from "../errors.ts";
-import { record } from "./get.ts";
-import { secondsBetween, timeOf } from "../output/show.ts";
-import { columns, paintFor, printable, span } from "../output/text.ts";
+import { serialize } from "./get.ts";
+import { secondsBetween, parseTimestamp } from "../output/show.ts";
+import { columns, paintFor, printable, formatSeconds } from "../output/text.ts";
 
 export interface EffectFlags extends DatabaseFlags, ClusterFlags {
   all?: boolean;
@@ -34,22 +34,22 @@ const meaning: Record<EffectState, string> = {
   compensated: "applied, then reversed",
 };
 
-const jsonOf = ({ output }: EffectFlags): boolean => {
+const wantsJson = ({ output }: EffectFlags): boolean => {
   if (output !== undefined && output !== "json")
     throw new CliError("usage", `-o ${output}: expected json, or omit -o for a table`);
   return output === "json";
 };
 
 /** Accepts `ns/name`, or a bare name together with `-n`. */
-const resourceOf = (text: string, { namespace }: Pick<EffectFlags, "namespace">): string => {
+const parseResource = (text: string, { namespace }: Pick<EffectFlags, "namespace">): string => {
   const resource = text.includes("/") || namespace === undefined ? text : `${namespace}/${text}`;
   if (/^[^/\s]+\/[^/\s]+$/.test(resource)) return resource;
   throw new CliError("usage", `${printable(text)} is not a valid resource name: use namespace/name`);
 };
 
 /** Parses `name/id`, such as `charge/4711`. The ID may contain slashes. */
-const named = (text: string, effect: string, flags: Pick<EffectFlags, "namespace">): EffectName => {
-  const resource = resourceOf(text, flags);
+const parseEffectName = (text: string, effect: string, flags: Pick<EffectFlags, "namespace">): EffectName => {
+  const resource = parseResource(text, flags);
   const at = effect.indexOf("/");
   if (at < 1 || at === effect.length - 1)
     throw new CliError("usage", `${effect} is not a valid effect: use name/id, such as charge/4711`);
@@ -57,10 +57,10 @@ const named = (text: string, effect: string, flags: Pick<EffectFlags, "namespace
 };
 
 /** Formats an effect as quoted shell arguments, because its ID can be any text. */
-const wordsOf = ({ resource, name, id }: EffectName): string =>
+const formatEffectArgs = ({ resource, name, id }: EffectName): string =>
   [resource, `${name}/${id}`].map((word) => shellWord(printable(word))).join(" ");
 
-const found = async (effects: EffectSource, name: EffectName): Promise<EffectRecord> => {
+const requireEffect = async (effects: EffectSource, name: EffectName): Promise<EffectRecord> => {
   const one = await effects.find(name);
   if (one !== undefined) return one;
   throw new CliError(
@@ -71,30 +71,30 @@ const found = async (effects: EffectSource, name: EffectName): Promise<EffectRec
 
 /** An in-flight effect's age is measured from its last send, because heartbeats keep updating its change time. */
 const age = ({ state, sends, changedSecondsAgo }: EffectRecord, { clock }: CliDeps): string => {
-  const sent = state === "sent" ? timeOf(sends.at(-1)?.at) : undefined;
-  return span(sent === undefined ? changedSecondsAgo : secondsBetween(sent, clock.wall()));
+  const sent = state === "sent" ? parseTimestamp(sends.at(-1)?.at) : undefined;
+  return formatSeconds(sent === undefined ? changedSecondsAgo : secondsBetween(sent, clock.wall()));
 };
 
 export const list = async (text: string | undefined, flags: EffectFlags, deps: CliDeps): Promise<void> => {
-  const json = jsonOf(flags);
-  const resource = text === undefined ? undefined : resourceOf(text, flags);
+  const json = wantsJson(flags);
+  const resource = text === undefined ? undefined : parseResource(text, flags);
   const { items, others } = await withEffects(resource, flags, deps, async (effects) => {
     const items = await effects.list(resource, flags.all === true);
-    const isNothing = items.length === 0 && resource !== undefined && !json;
-    const all = isNothing ? await effects.list(undefined, true) : [];
+    const isEmpty = items.length === 0 && resource !== undefined && !json;
+    const all = isEmpty ? await effects.list(undefined, true) : [];
     return { items, others: new Set(all.map((one) => one.resource)) };
   });
-  if (json) return void deps.stdout.write(record({ items }, "json"));
+  if (json) return void deps.stdout.write(serialize({ items }, "json"));
   if (items.length === 0) {
-    const whose = resource === undefined ? "" : ` for ${printable(resource)}`;
+    const resourceSuffix = resource === undefined ? "" : ` for ${printable(resource)}`;
     // A misspelled resource has no effects, which would look reassuring. List the resources that have some.
     const known = [...others].slice(0, 3).map(printable).join(", ");
     return void deps.stdout.write(
       resource !== undefined && known !== "" && !others.has(resource)
-        ? `no effects recorded${whose}; resources with effects include ${known}\n`
+        ? `no effects recorded${resourceSuffix}; resources with effects include ${known}\n`
         : flags.all === true
-          ? `no effects recorded${whose}\n`
-          : `no unresolved effects${whose} (--all includes resolved effects)\n`,
+          ? `no effects recorded${resourceSuffix}\n`
+          : `no unresolved effects${resourceSuffix} (--all includes resolved effects)\n`,
     );
   }
   const paint = paintFor(deps.stdout, deps.env);
@@ -111,10 +111,11 @@ export const list = async (text: string | undefined, flags: EffectFlags, deps: C
       ]),
     ]),
   );
-  if (items.length === listMost)
-    deps.stdout.write(`only the newest ${listMost} are shown: specify a resource\n`);
+  if (items.length === maxListedEffects)
+    deps.stdout.write(`only the newest ${maxListedEffects} are shown: specify a resource\n`);
   const unknown = items.find(({ state }) => state === "unknown");
-  if (unknown !== undefined) deps.stdout.write(`\nthen: fenceline effects show ${wordsOf(unknown)}\n`);
+  if (unknown !== undefined)
+    deps.stdout.write(`\nthen: fenceline effects show ${formatEffectArgs(unknown)}\n`);
 };
 
 export const show = async (
@@ -123,10 +124,10 @@ export const show = async (
   flags: EffectFlags,
   deps: CliDeps,
 ): Promise<void> => {
-  const json = jsonOf(flags);
-  const name = named(resource, effect, flags);
-  const one = await withEffects(name.resource, flags, deps, (effects) => found(effects, name));
-  if (json) return void deps.stdout.write(record(one, "json"));
+  const json = wantsJson(flags);
+  const name = parseEffectName(resource, effect, flags);
+  const one = await withEffects(name.resource, flags, deps, (effects) => requireEffect(effects, name));
+  if (json) return void deps.stdout.write(serialize(one, "json"));
   const { state, sends, answer, decision } = one;
   const paint = paintFor(deps.stdout, deps.env);
   const facts: [string, string][] = [
@@ -165,7 +166,8 @@ export const show = async (
     );
   if (state !== "unknown") return;
   const decisions = outcomes.map(
-    (outcome) => `fenceline effects reconcile ${wordsOf(name)} --outcome ${outcome} --reason "..."\n`,
+    (outcome) =>
+      `fenceline effects reconcile ${formatEffectArgs(name)} --outcome ${outcome} --reason "..."\n`,
   );
   deps.stdout.write(
     `\nwho sent it: fenceline history ${shellWord(printable(name.resource))}\nthen: ${decisions.join("or:   ")}`,
@@ -178,7 +180,7 @@ export const reconcile = async (
   flags: EffectFlags,
   deps: CliDeps,
 ): Promise<void> => {
-  const name = named(resource, effect, flags);
+  const name = parseEffectName(resource, effect, flags);
   const state = outcomes.find((one) => one === flags.outcome);
   if (state === undefined) {
     const given = flags.outcome === undefined ? "is required" : flags.outcome;
@@ -191,10 +193,10 @@ export const reconcile = async (
       "--reason is required for the audit record: use 1 to 128 printable characters, not only spaces",
     );
   await withEffects(name.resource, flags, deps, async (effects) => {
-    await found(effects, name);
+    await requireEffect(effects, name);
     if (await effects.decide(name, { state, reason }))
       return void deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]}\n`);
-    const now = await found(effects, name);
+    const now = await requireEffect(effects, name);
     throw new CliError(
       "failed",
       `${resource} ${effect} is ${now.state}, not unknown: there is nothing to reconcile`,
@@ -209,13 +211,13 @@ export const probe = async (
   flags: ProbeFlags,
   deps: CliDeps,
 ): Promise<void> => {
-  const name = named(resource, effect, flags);
+  const name = parseEffectName(resource, effect, flags);
   const { authorizationFile } = flags;
   const authorization =
     authorizationFile === undefined ? undefined : fileText("--authorization-file", authorizationFile).trim();
   const body = { headers: authorization === undefined ? {} : { authorization } };
   const answer = await withGateway(flags, name.resource, deps, (send) =>
-    send({ method: "POST", path: `${pathOf(name)}/probe`, body }),
+    send({ method: "POST", path: `${effectPath(name)}/probe`, body }),
   );
   const { state, said } = read(answer) as EffectRecord & { said: string };
   deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]} (${printable(said)})\n`);

@@ -11,18 +11,23 @@
  */
 import { guaranteeMeaning } from "../../api/names.ts";
 import { hostname } from "node:os";
-import { peopleText, resourceText } from "../../api/text.ts";
+import { displayText, resourceText } from "../../api/text.ts";
 import type { Token } from "../../core/token.ts";
-import { answerMs } from "../../holder/backoff.ts";
+import { acquireResponseMs } from "../../holder/backoff.ts";
 import type { GatewayEndpoint } from "../../holder/gateway-endpoint.ts";
 import { type HolderAttempt, makeHolder, type ReleaseEnd } from "../../holder/holder.ts";
 import type { HoldView } from "../../holder/lease.ts";
-import { insist } from "../../holder/task-client.ts";
+import { retryTransient } from "../../holder/task-client.ts";
 import { unreachableCause, type WaitEnd } from "../../holder/wait.ts";
 import { silentLogger } from "../../runtime/logger.ts";
 import { beginAttempt } from "../attempt.ts";
 import { isUnderNohup, type Running, runCommand } from "../command.ts";
-import { type CoordinatorAccess, type CoordinatorFlags, reach, valueOf } from "../coordinator.ts";
+import {
+  type CoordinatorAccess,
+  type CoordinatorFlags,
+  connectCoordinator,
+  unwrapReply,
+} from "../coordinator.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError, exitCode, signalCode } from "../errors.ts";
 import { openGatewayUrl } from "../gateway-url.ts";
@@ -48,7 +53,7 @@ const contactMs = 10_000;
 
 const forwardedSignals = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
 
-const secondsOf = (flag: string, text: string): number => {
+const parseSeconds = (flag: string, text: string): number => {
   const seconds = /^\d{1,7}(\.\d{1,3})?$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isNaN(seconds))
     throw new CliError("usage", `${flag} ${text}: expected a number of seconds, such as 30`);
@@ -56,7 +61,7 @@ const secondsOf = (flag: string, text: string): number => {
 };
 
 const checkedLabel = (label: string): string => {
-  if (peopleText.safeParse(label).success) return label;
+  if (displayText.safeParse(label).success) return label;
   throw new CliError("usage", `--label: use 1 to 128 printable characters`);
 };
 
@@ -86,14 +91,18 @@ export const exec = async (flags: ExecFlags, argv: readonly string[], deps: CliD
   const name = checkedName(flags);
   const command = checkedCommand(argv);
   const label = checkedLabel(flags.label ?? hostname());
-  const graceMs = secondsOf("--grace", flags.grace) * 1000;
+  const graceMs = parseSeconds("--grace", flags.grace) * 1000;
   const waitMs =
-    flags.wait === undefined ? undefined : flags.wait === false ? 0 : secondsOf("--wait", flags.wait) * 1000;
+    flags.wait === undefined
+      ? undefined
+      : flags.wait === false
+        ? 0
+        : parseSeconds("--wait", flags.wait) * 1000;
   const descriptors = listInheritedDescriptors();
-  const access = await reach(flags, name.split("/")[0] ?? "", deps, { gateway: flags.gateway });
+  const access = await connectCoordinator(flags, name.split("/")[0] ?? "", deps, { gateway: flags.gateway });
   try {
     const { skipSucceeded = false, task } = flags;
-    const resource = task === undefined ? name : await resourceOf(task, access, deps);
+    const resource = task === undefined ? name : await readTaskResource(task, access, deps);
     return await hold(
       { resource, task, skipSucceeded, command, descriptors, label, graceMs, waitMs, access },
       deps,
@@ -103,9 +112,13 @@ export const exec = async (flags: ExecFlags, argv: readonly string[], deps: CliD
   }
 };
 
-const resourceOf = async (task: string, { tasks }: CoordinatorAccess, deps: CliDeps): Promise<string> => {
-  const reply = await insist(deps, contactMs, () => tasks.read(task, answerMs));
-  return valueOf(reply, task, `fenceline tasks show ${task}`).resource;
+const readTaskResource = async (
+  task: string,
+  { tasks }: CoordinatorAccess,
+  deps: CliDeps,
+): Promise<string> => {
+  const reply = await retryTransient(deps, contactMs, () => tasks.read(task, acquireResponseMs));
+  return unwrapReply(reply, task, `fenceline tasks show ${task}`).resource;
 };
 
 interface Plan {
@@ -154,7 +167,7 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
 
   const holder = makeHolder({ client: plan.access.client, clock, random, log: silentLogger });
   const holding = holder.hold({ resource, label, waitMs, contactMs }, giveUp.signal);
-  holding.subscribe(narrator(say));
+  holding.subscribe(makeProgressReporter(say));
   try {
     const end = await holding.granted;
     if (interrupted !== undefined) {
@@ -163,7 +176,7 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
     }
     if (end.kind !== "granted") {
       await holding.release();
-      return exitCode(withoutGrant(end, say), true);
+      return exitCode(reportNoGrant(end, say), true);
     }
     say(
       `granted token ${end.token} (${end.guarantee === "Advisory" ? `Advisory: ${guaranteeMeaning.Advisory}` : end.guarantee})`,
@@ -200,7 +213,7 @@ const run = async (
       ? undefined
       : await beginAttempt({ ...deps, task, skipSucceeded, tasks: access.tasks, holding, token, say });
   if (typeof attempt === "string") {
-    tellRelease(await holding.release(), token, holding.lost.aborted, say);
+    reportRelease(await holding.release(), token, holding.lost.aborted, say);
     return attempt === "skipped" ? 0 : exitCode(attempt, true);
   }
   if (holding.lost.aborted) {
@@ -238,15 +251,15 @@ const run = async (
   const code = await attempt?.end(how);
   const isLost = holding.view().state === "lost";
   const released = await holding.release();
-  tellRelease(released, token, isLost, say);
+  reportRelease(released, token, isLost, say);
   // An outcome that the task accepted remains valid even if the lease was lost just afterwards.
   if (code !== undefined) return code;
   // The release can reveal a loss of the lease that no renewal had detected yet.
-  const goneBefore = released.kind === "gone" && released.reason !== "released";
-  return how === "lost" || isLost || goneBefore ? exitCode("lost", true) : how;
+  const lostBeforeRelease = released.kind === "gone" && released.reason !== "released";
+  return how === "lost" || isLost || lostBeforeRelease ? exitCode("lost", true) : how;
 };
 
-const tellRelease = (
+const reportRelease = (
   released: ReleaseEnd,
   token: bigint,
   isLost: boolean,
@@ -259,7 +272,7 @@ const tellRelease = (
     say(`the lease was lost before the command ended (${released.reason})`);
 };
 
-const withoutGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: string) => void) => {
+const reportNoGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: string) => void) => {
   switch (end.kind) {
     case "busy":
       say(`busy: ${end.detail}`);
@@ -279,13 +292,13 @@ const withoutGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: st
 };
 
 /** Prints state changes while waiting for and holding the lease, skipping consecutive duplicates. */
-const narrator = (say: (text: string) => void): ((view: HoldView) => void) => {
-  let said = "";
+const makeProgressReporter = (say: (text: string) => void): ((view: HoldView) => void) => {
+  let lastMessage = "";
   const once = (text: string): void => {
-    if (text !== said) say(text);
-    said = text;
+    if (text !== lastMessage) say(text);
+    lastMessage = text;
   };
-  let doubted = false;
+  let wasUncertain = false;
   return (view) => {
     switch (view.state) {
       case "waiting":
@@ -293,13 +306,13 @@ const narrator = (say: (text: string) => void): ((view: HoldView) => void) => {
         else if (view.waitingFor !== undefined) once(`waiting for ${view.waitingFor}`);
         return;
       case "held":
-        if (doubted) once("renewed again");
-        doubted = false;
+        if (wasUncertain) once("renewed again");
+        wasUncertain = false;
         return;
       case "uncertain":
-        if (!doubted)
+        if (!wasUncertain)
           once(`not renewed (${view.trouble}): the lease expires in ${Math.round(view.safeForMs / 1000)} s`);
-        doubted = true;
+        wasUncertain = true;
         return;
       case "lost":
         once(

@@ -4,7 +4,7 @@ import type { ResourceName } from "../../kube/leases.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError } from "../errors.ts";
-import { cells, heads, readAll, readOne } from "../output/show.ts";
+import { cells, tableHeadings, readAll, readOne } from "../output/show.ts";
 import { columns, paintFor, printableDeep } from "../output/text.ts";
 import { nameText, namespaceText } from "../../api/text.ts";
 
@@ -17,13 +17,13 @@ export interface GetFlags extends ClusterFlags {
 
 const isOutput = (text: string): text is Output => outputs.some((known) => known === text);
 
-export const outputOf = (text: string | undefined): Output | undefined => {
+export const parseOutputFormat = (text: string | undefined): Output | undefined => {
   if (text === undefined || isOutput(text)) return text;
   throw new CliError("usage", `-o ${text}: expected one of ${outputs.join(", ")}`);
 };
 
 /** Parses `namespace/name`, or a bare name in the given default namespace. */
-export const resourceNamed = (text: string, namespace: string): ResourceName => {
+export const parseResourceArg = (text: string, namespace: string): ResourceName => {
   const parts = text.split("/");
   const name = { namespace: parts.length === 2 ? (parts[0] ?? "") : namespace, name: parts.at(-1) ?? "" };
   if (
@@ -36,13 +36,13 @@ export const resourceNamed = (text: string, namespace: string): ResourceName => 
 };
 
 /** Serializes a value for scripts, removing terminal control characters from its strings. */
-export const record = (value: unknown, output: "json" | "yaml"): string =>
+export const serialize = (value: unknown, output: "json" | "yaml"): string =>
   output === "json"
     ? `${JSON.stringify(printableDeep(value), undefined, 2)}\n`
     : stringify(printableDeep(value), { lineWidth: 0 });
 
 export const get = async (text: string | undefined, flags: GetFlags, deps: CliDeps): Promise<void> => {
-  const output = outputOf(flags.output);
+  const output = parseOutputFormat(flags.output);
   const { client, namespace, listed, close } = connect(flags, deps);
   const now = () => deps.clock.wall();
   try {
@@ -51,10 +51,10 @@ export const get = async (text: string | undefined, flags: GetFlags, deps: CliDe
     const list =
       text === undefined
         ? await readAll(client, listed, now)
-        : [await readOne(client, resourceNamed(text, namespace), now)];
+        : [await readOne(client, parseResourceArg(text, namespace), now)];
     if (output === "json" || output === "yaml") {
       const states = list.map(({ state }) => state);
-      return void deps.stdout.write(record(text === undefined ? { items: states } : states[0], output));
+      return void deps.stdout.write(serialize(text === undefined ? { items: states } : states[0], output));
     }
     if (list.length === 0) {
       const where = listed === undefined ? "in any namespace" : `in namespace ${namespace}`;
@@ -66,7 +66,7 @@ export const get = async (text: string | undefined, flags: GetFlags, deps: CliDe
       paint: paintFor(deps.stdout, deps.env),
       now: now(),
     };
-    deps.stdout.write(columns([heads(options), ...list.map((one) => cells(one, options))]));
+    deps.stdout.write(columns([tableHeadings(options), ...list.map((one) => cells(one, options))]));
   } finally {
     await close();
   }

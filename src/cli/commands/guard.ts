@@ -1,7 +1,7 @@
 /** `fenceline guard`: plans, installs, verifies and removes the guard in a PostgreSQL database. */
 import { parse, resourceText } from "../../api/text.ts";
 import { guardTables, repairAll } from "../../boundary/postgres/install.ts";
-import { type Examination, examine, repairOf } from "../../boundary/postgres/verification.ts";
+import { type Examination, examine, suggestRepair } from "../../boundary/postgres/verification.ts";
 import type { Database } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
 import { AdministratorNeeded, migrate, removeSchema } from "../../postgres/schema.ts";
@@ -44,7 +44,7 @@ const mustExist = async (database: Database, tables: readonly TableName[]): Prom
   }
 };
 
-const say = ({ stdout }: CliDeps, text: string): unknown => stdout.write(`${printable(text)}\n`);
+const printLine = ({ stdout }: CliDeps, text: string): unknown => stdout.write(`${printable(text)}\n`);
 
 const part = String.raw`"(?:[^"]|"")+"|[^".\s]+`;
 const tablePattern = new RegExp(`^(?:(${part})\\.)?(${part})$`);
@@ -55,7 +55,7 @@ const identifier = (text: string): string =>
     ? text.slice(1, -1).replaceAll('""', '"')
     : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 
-const tablesOf = ({ table = [] }: GuardFlags): TableName[] =>
+const parseTables = ({ table = [] }: GuardFlags): TableName[] =>
   table.map((text) => {
     const [, schema = "public", name] = tablePattern.exec(text) ?? [];
     if (name === undefined)
@@ -67,7 +67,7 @@ const tablesOf = ({ table = [] }: GuardFlags): TableName[] =>
     return read;
   });
 
-const resourceOf = ({ resource }: GuardFlags): string => {
+const parseResource = ({ resource }: GuardFlags): string => {
   if (resource === undefined) throw new CliError("usage", "--resource is required: use namespace/name");
   if (!/^[^/\s]+\/[^/\s]+$/.test(resource) || resource.length > 317)
     throw new CliError("usage", `--resource ${resource}: use namespace/name, at most 317 characters`);
@@ -75,7 +75,7 @@ const resourceOf = ({ resource }: GuardFlags): string => {
 };
 
 /** An invalid Kubernetes name is only a warning, because tokens may come from another issuer. */
-const warnOfName = (resource: string, { stderr }: CliDeps): void => {
+const warnIfInvalidName = (resource: string, { stderr }: CliDeps): void => {
   if (!parse(resourceText, resource).ok)
     stderr.write(
       `fenceline: ${printable(resource)} is not a valid FencedResource name, so the controller cannot grant tokens for it\n`,
@@ -88,25 +88,27 @@ const choice = <T extends string>(flag: string, text: string, of: readonly T[]):
   return found;
 };
 
-const workingOf = ({ mode, advance }: GuardFlags) => ({
+const parseGuardSettings = ({ mode, advance }: GuardFlags) => ({
   mode: choice("--mode", mode, ["Hold", "Once"]),
   advance: choice("--advance", advance, ["OnGrant", "OnFirstWrite"]),
 });
 
 /** Prints the installation SQL for review or manual execution, without connecting to a database. */
 export const plan = (flags: GuardFlags, { stdout }: CliDeps): void => {
-  const tables = tablesOf(flags);
+  const tables = parseTables(flags);
   const guarded =
-    tables.length === 0 ? undefined : { resource: resourceOf(flags), tables, ...workingOf(flags) };
+    tables.length === 0
+      ? undefined
+      : { resource: parseResource(flags), tables, ...parseGuardSettings(flags) };
   stdout.write(guardSql(guarded));
 };
 
 /** Without `--table`, installs the schema (which the token store also needs) and repairs all existing guards. */
 export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
-  const tables = tablesOf(flags);
-  const wanted = { ...workingOf(flags), tables };
-  const resource = tables.length === 0 ? undefined : resourceOf(flags);
-  if (resource !== undefined) warnOfName(resource, deps);
+  const tables = parseTables(flags);
+  const wanted = { ...parseGuardSettings(flags), tables };
+  const resource = tables.length === 0 ? undefined : parseResource(flags);
+  if (resource !== undefined) warnIfInvalidName(resource, deps);
   await withDatabase(flags, deps, async (database) => {
     await mustExist(database, tables);
     const applied = await migrate(database).catch((error: unknown) => {
@@ -114,18 +116,18 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
         deps.stdout.write(error.statements.map((statement) => `${statement};\n`).join(""));
       throw error;
     });
-    say(
+    printLine(
       deps,
       `${database.where}: the schema fenceline is ${applied.length === 0 ? "up to date" : `at version ${applied.at(-1)}`}`,
     );
     if (resource === undefined) {
-      await repairAll(database, (known) => say(deps, `${known}: the guard is up to date`));
+      await repairAll(database, (known) => printLine(deps, `${known}: the guard is up to date`));
       return;
     }
     await guardTables(database, resource, wanted, (table) =>
-      say(deps, `${tableText(table)} rejects every write without the token of ${resource}`),
+      printLine(deps, `${tableText(table)} rejects every write without the token of ${resource}`),
     );
-    say(
+    printLine(
       deps,
       `${resource}: mode ${wanted.mode}, ${wanted.advance}; next, run fenceline guard verify --resource ${resource}`,
     );
@@ -141,10 +143,11 @@ const installCommand = ({ databaseUrlFile, caFile }: GuardFlags, guarded = ""): 
 
 type ShownBypass = Pick<Bypass, "door" | "state" | "closeWith">;
 
-const byInstall = ({ closeWith }: ShownBypass): boolean => closeWith === "-- run fenceline guard install";
+const isFixedByInstall = ({ closeWith }: ShownBypass): boolean =>
+  closeWith === "-- run fenceline guard install";
 
 /** Renders runnable SQL that closes the given bypasses. */
-const wayBack = (bypasses: readonly ShownBypass[]): string => {
+const renderRepairSql = (bypasses: readonly ShownBypass[]): string => {
   const reasons = new Map<string, string[]>();
   for (const { door, closeWith } of bypasses) {
     const text = printable(closeWith);
@@ -165,13 +168,13 @@ interface Report {
   doors: ShownBypass[];
 }
 
-const reportOf = (resource: string, { probed, bypasses, mode, advance }: Examination): Report => {
+const buildReport = (resource: string, { probed, bypasses, mode, advance }: Examination): Report => {
   const unproven = probed
     .filter(({ proven }) => !proven)
     .map((one) => ({
       door: `${one.relation} accepts invalid writes or rejects valid ones (no token ${one.missing}, stale token ${one.stale}, current token ${one.current})`,
       state: "open" as const,
-      closeWith: repairOf(one, resource, bypasses),
+      closeWith: suggestRepair(one, resource, bypasses),
     }));
   const refuses = probed.length > 0 && unproven.length === 0;
   return { resource, mode, advance, refuses, probed, doors: [...unproven, ...bypasses] };
@@ -195,14 +198,14 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
       ]),
     );
   const open = doors.filter(({ state }) => state === "open");
-  const own = open.filter(byInstall);
+  const own = open.filter(isFixedByInstall);
   if (own.length > 0)
     stdout.write(
       `\nThe guard is damaged. To repair it, run in a shell:\n\n${own.map(({ door }) => `# ${printable(door)}\n`).join("")}${installCommand(flags)}\n`,
     );
   if (open.length > own.length)
     stdout.write(
-      `\nThe guard can be bypassed. To fix this, run in psql:\n\n${wayBack(open.filter((one) => !byInstall(one)))}`,
+      `\nThe guard can be bypassed. To fix this, run in psql:\n\n${renderRepairSql(open.filter((one) => !isFixedByInstall(one)))}`,
     );
   const warnings = doors.filter(({ state }) => state === "warning");
   if (warnings.length > 0)
@@ -221,8 +224,8 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
 
 /** Verifies one resource, or all guarded resources. Returns exit code 1 if a write without a valid token can succeed. */
 export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> => {
-  const named = flags.resource === undefined ? undefined : resourceOf(flags);
-  const tables = tablesOf(flags);
+  const named = flags.resource === undefined ? undefined : parseResource(flags);
+  const tables = parseTables(flags);
   if (flags.output !== undefined && flags.output !== "json")
     throw new CliError("usage", `-o ${flags.output}: expected json, or omit -o for a table`);
   if (named === undefined && tables.length > 0)
@@ -236,19 +239,19 @@ export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> 
       throw error;
     });
     const resources = known.map(({ resource }) => resource).filter((one) => one === (named ?? one));
-    const nothing = () => {
+    const notGuardedError = () => {
       const which = flags.table?.map((table) => flag("--table", table)).join("") ?? " --table [schema.]table";
       return new CliError(
         "failed",
         `${database.where}: nothing is guarded${named === undefined ? "" : ` for ${named}`}: run ${installCommand(flags, `${flag("--resource", named ?? "ns/name")}${which}`)}`,
       );
     };
-    if (resources.length === 0) throw nothing();
+    if (resources.length === 0) throw notGuardedError();
     const found: Report[] = [];
     for (const resource of resources) {
       const examined = await examine(database, resource, tables);
-      if (examined === undefined) throw nothing();
-      found.push(reportOf(resource, examined));
+      if (examined === undefined) throw notGuardedError();
+      found.push(buildReport(resource, examined));
     }
     return found;
   });
@@ -268,7 +271,7 @@ export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> 
 
 /** Removes the guard from tables. `--all` removes the whole schema, including the high-water marks. */
 export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
-  const tables = tablesOf(flags);
+  const tables = parseTables(flags);
   if ((flags.all === true) === tables.length > 0)
     throw new CliError(
       "usage",
@@ -276,7 +279,7 @@ export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> =>
     );
   await withDatabase(flags, deps, async (database) => {
     if (flags.all === true) {
-      say(
+      printLine(
         deps,
         (await removeSchema(database))
           ? `${database.where}: the schema fenceline was removed; nothing is guarded`
@@ -287,7 +290,7 @@ export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> =>
     await mustExist(database, tables);
     for (const table of tables) {
       await database.run(unguardTable(table), { lockMs: 10_000 });
-      say(deps, `${tableText(table)} is no longer guarded; the high-water mark is kept`);
+      printLine(deps, `${tableText(table)} is no longer guarded; the high-water mark is kept`);
     }
   });
 };

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { HistoryEntry } from "../../api/history.ts";
-import { historyTable, together } from "./history.ts";
+import { historyTable, mergeHistory } from "./history.ts";
 
 const entry = (holder: string, token: string | null, more: Partial<HistoryEntry> = {}): HistoryEntry => ({
   holder,
@@ -37,12 +37,12 @@ test("shows why each lease ended and marks the current holder", () => {
 test("prefers status entries to database entries unless the status no longer has the grant", () => {
   const older = [entry("a", "1", { ended: "Released" }), entry("b", "2", { from: "t" }), entry("c", "3")];
   const recent = [entry("b", null, { ended: "Expired" }), entry("c", "3", { refused: 1 }), entry("d", "4")];
-  expect(together(older, recent)).toEqual([recent[2], recent[1], older[1], older[0]]);
-  expect(together([], recent)).toEqual(recent.toReversed());
+  expect(mergeHistory(older, recent)).toEqual([recent[2], recent[1], older[1], older[0]]);
+  expect(mergeHistory([], recent)).toEqual(recent.toReversed());
 });
 
 test("keeps holders and end times that only the database has, in order", () => {
   const ended = { until: "t", ended: "Released" };
   const stored = [entry("a", "1", ended), entry("b", "2", ended), entry("c", "3")];
-  expect(together(stored, [entry("a", "1"), entry("c", "3")])).toEqual(stored.toReversed());
+  expect(mergeHistory(stored, [entry("a", "1"), entry("c", "3")])).toEqual(stored.toReversed());
 });

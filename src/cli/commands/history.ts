@@ -1,12 +1,12 @@
 /** `fenceline history`: lists a resource's holders, when they held it and why each lease ended. */
-import { type HistoryEntry, historyOf } from "../../api/history.ts";
-import type { StateAnswer } from "../../api/http.ts";
+import { type HistoryEntry, buildHistory } from "../../api/history.ts";
+import type { StateResponse } from "../../api/http.ts";
 import { keyOf } from "../../kube/leases.ts";
 import { readHistory } from "../../postgres/statements/history.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import { type DatabaseFlags, urlVariable, withDatabase } from "../database.ts";
 import type { CliDeps } from "../deps.ts";
-import { outputOf, record, resourceNamed } from "./get.ts";
+import { parseOutputFormat, serialize, parseResourceArg } from "./get.ts";
 import { readOne } from "../output/show.ts";
 import { columns, printable } from "../output/text.ts";
 
@@ -14,7 +14,7 @@ export interface HistoryFlags extends ClusterFlags, DatabaseFlags {
   output?: string;
 }
 
-const ends: Record<string, string> = {
+const endDescriptions: Record<string, string> = {
   Released: "released",
   Expired: "lease expired",
   Forced: "force-released",
@@ -23,21 +23,24 @@ const ends: Record<string, string> = {
 
 const endText = (
   { holder, ended, by }: HistoryEntry,
-  now: Pick<StateAnswer, "holder" | "expired">,
+  now: Pick<StateResponse, "holder" | "expired">,
 ): string => {
-  if (ended !== null) return `${ends[ended] ?? ended}${by === null ? "" : ` by ${by}`}`;
+  if (ended !== null) return `${endDescriptions[ended] ?? ended}${by === null ? "" : ` by ${by}`}`;
   if (holder !== now.holder) return "not recorded";
   return now.expired ? "lease expired; no new holder yet" : "current holder";
 };
 
 /** Number of ownership transfers kept in a resource's status. */
-const kept = 20;
+const maxStatusTransfers = 20;
 
 /**
  * Merges the database's entries (`older`) with those of the status (`recent`), newest first. The status is more current,
  * but it can lack a holder's grant, its end, or the whole holder.
  */
-export const together = (older: readonly HistoryEntry[], recent: readonly HistoryEntry[]): HistoryEntry[] => {
+export const mergeHistory = (
+  older: readonly HistoryEntry[],
+  recent: readonly HistoryEntry[],
+): HistoryEntry[] => {
   const merged = [...older];
   let next = merged.length;
   for (const entry of recent.toReversed()) {
@@ -54,7 +57,7 @@ export const together = (older: readonly HistoryEntry[], recent: readonly Histor
 
 export const historyTable = (
   entries: readonly HistoryEntry[],
-  now: Pick<StateAnswer, "holder" | "expired">,
+  now: Pick<StateResponse, "holder" | "expired">,
 ): string[][] => [
   ["HOLDER", "TOKEN", "FROM", "UNTIL", "REFUSED OF EARLIER ONES", "WHY IT ENDED"],
   ...entries.map((entry) => [
@@ -68,24 +71,24 @@ export const historyTable = (
 ];
 
 export const history = async (text: string, flags: HistoryFlags, deps: CliDeps): Promise<void> => {
-  const output = outputOf(flags.output);
+  const output = parseOutputFormat(flags.output);
   const { client, namespace, close } = connect(flags, deps);
   try {
-    const name = resourceNamed(text, namespace);
+    const name = parseResourceArg(text, namespace);
     const { resource, state } = await readOne(client, name, () => deps.clock.wall());
     const older =
       flags.databaseUrlFile === undefined && !deps.env[urlVariable]
         ? []
         : await withDatabase(flags, deps, (database) => database.run(readHistory(keyOf(name))));
-    const items = together(
+    const items = mergeHistory(
       older.map(({ entry }) => entry),
-      historyOf(resource.status),
+      buildHistory(resource.status),
     );
     if (output === "json" || output === "yaml")
-      return void deps.stdout.write(record({ resource: keyOf(name), items }, output));
+      return void deps.stdout.write(serialize({ resource: keyOf(name), items }, output));
     if (items.length === 0) return void deps.stdout.write(`${keyOf(name)}: no holders recorded\n`);
     deps.stdout.write(columns(historyTable(items, state), "", deps.stdout.columns));
-    if (older.length === 0 && items.length >= kept)
+    if (older.length === 0 && items.length >= maxStatusTransfers)
       deps.stderr.write(
         `fenceline: showing the last ${items.length} holders; if the installation has a database, read older ones with --database-url-file or ${urlVariable}\n`,
       );

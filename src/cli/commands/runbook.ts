@@ -10,7 +10,7 @@ const readPage = (name: string): string =>
   readFileSync(new URL(`../../../docs/runbook/${name}.md`, import.meta.url), "utf8");
 
 /** Rewrites relative links as paths from the repository root. */
-const pageOf = (alert: string): string => readPage(alert).replaceAll("](../", "](docs/");
+const renderPage = (alert: string): string => readPage(alert).replaceAll("](../", "](docs/");
 
 const index = (width: number | undefined): string =>
   columns(
@@ -44,6 +44,6 @@ export const runbook = (word: string | undefined, width: number | undefined): st
       : [
           `${check[0]} passes when ${check[1].title}.\nfenceline doctor runs this check and suggests a fix if it fails.\n`,
         ]),
-    ...alerts.map(([name]) => pageOf(name)),
+    ...alerts.map(([name]) => renderPage(name)),
   ].join("\n");
 };

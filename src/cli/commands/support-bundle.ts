@@ -10,13 +10,13 @@ import { backupAnnotation } from "../../api/backup.ts";
 import { objectMetaSchema } from "../../api/k8s.ts";
 import { group, leaderLease, resourceLabel } from "../../api/names.ts";
 import { KubeError } from "../../kube/errors.ts";
-import { answerError, pathOf } from "../../kube/http.ts";
+import { responseError, buildApiPath } from "../../kube/http.ts";
 import {
   configMapKind,
   fencedResourceKind,
   fencedSequenceKind,
   fencedTaskKind,
-  kindOf,
+  defineKind,
   leaseKind,
 } from "../../kube/kinds.ts";
 import type { KubeObject, ObjectMeta } from "../../kube/types.ts";
@@ -29,15 +29,15 @@ import { readPages } from "../output/show.ts";
 import { printable } from "../output/text.ts";
 
 /** Limits on the log tail collected from each container. */
-const logLines = 5_000;
-const logBytes = 2_000_000;
+const maxLogLines = 5_000;
+const maxLogBytes = 2_000_000;
 
 const leftOut = [
   "Secrets; environment and arguments of containers",
   "labels and annotations that are not Fenceline's",
   "Job templates and checkpoint values of FencedTasks",
   "values that resemble a password, bearer token or key: [redacted]",
-  `log lines before the last ${logLines} of a container`,
+  `log lines before the last ${maxLogLines} of a container`,
 ];
 
 const containerSchema = z.object({
@@ -50,7 +50,7 @@ const containerSchema = z.object({
   lastState: z.unknown(),
 });
 
-const podKind = kindOf(
+const podKind = defineKind(
   "v1",
   "Pod",
   "pods",
@@ -68,7 +68,7 @@ const podKind = kindOf(
 );
 type Pod = ReturnType<(typeof podKind)["parse"]>;
 
-const eventKind = kindOf(
+const eventKind = defineKind(
   "events.k8s.io/v1",
   "Event",
   "events",
@@ -86,19 +86,24 @@ const eventKind = kindOf(
   }),
 );
 
-const ofOurs = (texts: Record<string, string> = {}): Record<string, string> =>
+const filterFencelineKeys = (texts: Record<string, string> = {}): Record<string, string> =>
   // The backup annotation contains the checkpoint.
   Object.fromEntries(
     Object.entries(texts).filter(([name]) => name.startsWith(`${group}/`) && name !== backupAnnotation),
   );
 
-const shownMeta = ({ labels, annotations, ownerReferences: _ownerReferences, ...metadata }: ObjectMeta) => ({
+const sanitizeMetadata = ({
+  labels,
+  annotations,
+  ownerReferences: _ownerReferences,
+  ...metadata
+}: ObjectMeta) => ({
   ...metadata,
-  labels: ofOurs(labels),
-  annotations: ofOurs(annotations),
+  labels: filterFencelineKeys(labels),
+  annotations: filterFencelineKeys(annotations),
 });
-const shown = <T extends KubeObject>(objects: readonly T[]) =>
-  objects.map((object) => ({ ...object, metadata: shownMeta(object.metadata) }));
+const sanitizeObjects = <T extends KubeObject>(objects: readonly T[]) =>
+  objects.map((object) => ({ ...object, metadata: sanitizeMetadata(object.metadata) }));
 
 /** Fenceline logs JSON, so parsing a line allows redaction by field name. */
 const cleanLine = (line: string): string => {
@@ -130,18 +135,18 @@ const collect = async (
   const text = async (resource: string, path: string): Promise<string> => {
     const request = { method: "GET", path, verb: "get", resource } as const;
     const answer = await transport.request(request);
-    if (answer.status !== 200) throw answerError(request, answer, transport);
+    if (answer.status !== 200) throw responseError(request, answer, transport);
     // Redact the whole text first, because a PEM key spans several lines.
     return String(cleanDeep(answer.body.trimEnd())).split("\n").map(cleanLine).map(printable).join("\n");
   };
 
-  const programOf = async ({ metadata, spec, status }: Pod) => {
+  const collectPod = async ({ metadata, spec, status }: Pod) => {
     const { name } = metadata;
-    const at = (...rest: string[]) => pathOf(podKind, metadata.namespace, name, ...rest);
+    const at = (...rest: string[]) => buildApiPath(podKind, metadata.namespace, name, ...rest);
     const log = (container: string, previous: boolean) => () =>
       text(
         "pods/log",
-        `${at("log")}?container=${container}&previous=${previous}&tailLines=${logLines}&limitBytes=${logBytes}`,
+        `${at("log")}?container=${container}&previous=${previous}&tailLines=${maxLogLines}&limitBytes=${maxLogBytes}`,
       );
     const logs = status.containerStatuses.flatMap(({ name: container, restartCount }) =>
       [...(restartCount > 0 ? [true] : []), false].map(
@@ -158,19 +163,19 @@ const collect = async (
       ...spec,
       ...status,
       metrics: await attempt(`metrics of ${name}`, () =>
-        text("pods/proxy", `${pathOf(podKind, metadata.namespace, `${name}:9464`)}/proxy/metrics`),
+        text("pods/proxy", `${buildApiPath(podKind, metadata.namespace, `${name}:9464`)}/proxy/metrics`),
       ),
       logs: Object.fromEntries(await Promise.all(logs)),
     };
   };
 
-  const programs = async () => {
+  const collectPods = async () => {
     const { namespace: system } = await cluster.installation();
     const pods = await readPages(client, podKind, { namespace: system });
     const ours = pods.filter(({ metadata }) =>
       metadata.labels?.["app.kubernetes.io/name"]?.startsWith("fenceline"),
     );
-    return Promise.all(ours.map(programOf));
+    return Promise.all(ours.map(collectPod));
   };
 
   const configuration = async () => {
@@ -183,7 +188,7 @@ const collect = async (
     const { namespace: system } = await cluster.installation();
     const leader = await client.get(leaseKind, { namespace: system, name: leaderLease });
     const others = await readPages(client, leaseKind, { namespace, labelSelector: resourceLabel });
-    return shown([...(leader.outcome === "found" ? [leader.object] : []), ...others]);
+    return sanitizeObjects([...(leader.outcome === "found" ? [leader.object] : []), ...others]);
   };
 
   const events = async () => {
@@ -205,26 +210,28 @@ const collect = async (
   };
 
   const tasks = async () =>
-    shown(await readPages(client, fencedTaskKind, { namespace })).map(({ spec, status, ...task }) => {
-      const { jobTemplate: _jobTemplate, ...rest } = spec;
-      const checkpoint = status?.checkpoint && { ...status.checkpoint, value: "[left out]" };
-      return { ...task, spec: rest, status: status && { ...status, checkpoint } };
-    });
+    sanitizeObjects(await readPages(client, fencedTaskKind, { namespace })).map(
+      ({ spec, status, ...task }) => {
+        const { jobTemplate: _jobTemplate, ...rest } = spec;
+        const checkpoint = status?.checkpoint && { ...status.checkpoint, value: "[left out]" };
+        return { ...task, spec: rest, status: status && { ...status, checkpoint } };
+      },
+    );
 
   const doctor = () => diagnose(cluster, { version, before: false, worker: undefined, local });
   const sections = {
     doctor: await attempt("doctor", doctor),
     configuration: await attempt("configuration", configuration),
     resources: await attempt("FencedResources", async () =>
-      shown(await readPages(client, fencedResourceKind, { namespace })),
+      sanitizeObjects(await readPages(client, fencedResourceKind, { namespace })),
     ),
     tasks: await attempt("FencedTasks", tasks),
     sequences: await attempt("FencedSequences", async () =>
-      shown(await readPages(client, fencedSequenceKind, { namespace: undefined })),
+      sanitizeObjects(await readPages(client, fencedSequenceKind, { namespace: undefined })),
     ),
     leases: await attempt("Leases", leases),
     events: await attempt("events", events),
-    pods: await attempt("Fenceline pods", programs),
+    pods: await attempt("Fenceline pods", collectPods),
   };
   return { notRead, ...sections };
 };

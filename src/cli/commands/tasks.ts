@@ -11,10 +11,10 @@ import { attemptPodKind, fencedResourceKind, fencedTaskKind } from "../../kube/k
 import { keyOf, type ResourceName } from "../../kube/leases.ts";
 import type { KubeClient } from "../../kube/types.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
-import { checkedReason, type CoordinatorFlags, reach, valueOf } from "../coordinator.ts";
+import { checkedReason, type CoordinatorFlags, connectCoordinator, unwrapReply } from "../coordinator.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError } from "../errors.ts";
-import { outputOf, record, resourceNamed } from "./get.ts";
+import { parseOutputFormat, serialize, parseResourceArg } from "./get.ts";
 import { ago, holderText, leaseText, readOne, readPages } from "../output/show.ts";
 import { columns, type Paint, paintFor, printable } from "../output/text.ts";
 
@@ -38,7 +38,7 @@ const meaning: Record<TaskState, string> = {
 };
 
 /** Shown for a task that has no status yet. */
-const untouched: FencedTaskStatus = {
+const initialStatus: FencedTaskStatus = {
   state: "Pending",
   reason: "Created",
   generation: "0",
@@ -49,7 +49,7 @@ const untouched: FencedTaskStatus = {
   attempts: [],
 };
 
-const recordOf = ({ metadata, spec, status = untouched }: FencedTask) => ({
+const toTaskRecord = ({ metadata, spec, status = initialStatus }: FencedTask) => ({
   task: keyOf(metadata),
   resource: keyOf({ namespace: metadata.namespace, name: spec.resource }),
   ...status,
@@ -68,17 +68,17 @@ const shownState = (state: TaskState, paint: Paint): string => {
 type Attempt = FencedTaskStatus["attempts"][number];
 
 /** Prefers the owner's name, which is the only readable name of an attempt without a Job. */
-const who = ({ attemptId, ownerName }: Attempt): string => printable(ownerName ?? attemptId);
+const attemptOwner = ({ attemptId, ownerName }: Attempt): string => printable(ownerName ?? attemptId);
 
 export const list = async (flags: TaskFlags, deps: CliDeps): Promise<void> => {
-  const output = outputOf(flags.output);
+  const output = parseOutputFormat(flags.output);
   const { client, namespace, listed, close } = connect(flags, deps);
   try {
     const tasks = (await readPages(client, fencedTaskKind, { namespace: listed })).toSorted((a, b) =>
       keyOf(a.metadata) < keyOf(b.metadata) ? -1 : 1,
     );
     if (output === "json" || output === "yaml")
-      return void deps.stdout.write(record({ items: tasks.map(recordOf) }, output));
+      return void deps.stdout.write(serialize({ items: tasks.map(toTaskRecord) }, output));
     if (tasks.length === 0) {
       const where = listed === undefined ? "in any namespace" : `in namespace ${namespace}`;
       return void deps.stderr.write(`No FencedTasks ${where}.\n`);
@@ -96,14 +96,14 @@ export const list = async (flags: TaskFlags, deps: CliDeps): Promise<void> => {
           "CHECKPOINT",
           ...(isWide ? ["RESOURCE", "TOKEN"] : []),
         ],
-        ...tasks.map(recordOf).map((task) => {
+        ...tasks.map(toTaskRecord).map((task) => {
           const last = task.attempts.at(-1);
           return [
             task.task,
             shownState(task.state, paint),
             printable(task.reason),
             String(task.attemptsStarted),
-            last === undefined ? "" : who(last),
+            last === undefined ? "" : attemptOwner(last),
             task.checkpoint?.sequence ?? "",
             ...(isWide ? [task.resource, task.generation] : []),
           ];
@@ -124,7 +124,7 @@ const attemptRows = (attempts: readonly Attempt[], now: WallTime): string[][] =>
   const rows = attempts
     .toReversed()
     .map((attempt) => [
-      who(attempt),
+      attemptOwner(attempt),
       attempt.token ?? "",
       ago(attempt.start, now),
       ago(attempt.end, now),
@@ -140,18 +140,22 @@ const attemptRows = (attempts: readonly Attempt[], now: WallTime): string[][] =>
 };
 
 /** Suggests commands for a task that needs an operator's decision, one per line for copying. */
-const nextCommands = ({ task, resource, state, reason }: ReturnType<typeof recordOf>): string => {
+const nextCommands = ({ task, resource, state, reason }: ReturnType<typeof toTaskRecord>): string => {
   const retry = `fenceline tasks retry ${task} --reason "..."\n`;
   if (state === "Failed") return `\nthen: ${retry}`;
   if (state !== "NeedsReconciliation") return "";
   // Resolve unknown effects first, or the next attempt returns the task to NeedsReconciliation.
-  const look = reason === "EffectUnknown" ? `then: fenceline effects list ${resource}\n` : "";
+  const listEffects = reason === "EffectUnknown" ? `then: fenceline effects list ${resource}\n` : "";
   const end = (outcome: string) => `fenceline tasks reconcile ${task} --outcome ${outcome} --reason "..."\n`;
-  return `\n${look}then: ${end("Succeeded")}or:   ${end("Failed")}or:   ${retry}`;
+  return `\n${listEffects}then: ${end("Succeeded")}or:   ${end("Failed")}or:   ${retry}`;
 };
 
 /** Reads the current holder and expiry from the Lease, because renewals do not update the task's status. */
-const heldNow = async (client: KubeClient, resource: ResourceName, now: () => WallTime): Promise<string> => {
+const describeCurrentHolder = async (
+  client: KubeClient,
+  resource: ResourceName,
+  now: () => WallTime,
+): Promise<string> => {
   try {
     const one = await readOne(client, resource, now);
     return `${holderText(one.state) || "nobody"}: ${leaseText(one, now())}`;
@@ -163,7 +167,7 @@ const heldNow = async (client: KubeClient, resource: ResourceName, now: () => Wa
 /** Why an unfinished task is not advancing. Objects that the user may not read are reported as such. */
 const diagnose = async (
   client: KubeClient,
-  { metadata, spec, status = untouched }: FencedTask,
+  { metadata, spec, status = initialStatus }: FencedTask,
 ): Promise<[string, string][]> => {
   if (!["Pending", "Leased", "Running"].includes(status.state)) return [];
   const { namespace, name } = metadata;
@@ -188,18 +192,18 @@ const diagnose = async (
 };
 
 export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promise<void> => {
-  const output = outputOf(flags.output);
+  const output = parseOutputFormat(flags.output);
   const { client, namespace, close } = connect(flags, deps);
   try {
-    const ref = resourceNamed(text, namespace);
+    const ref = parseResourceArg(text, namespace);
     const found = await client.get(fencedTaskKind, ref);
     if (found.outcome === "absent")
       throw new CliError(
         "failed",
         `there is no FencedTask ${keyOf(ref)}: list tasks with fenceline tasks list -A`,
       );
-    const task = recordOf(found.object);
-    if (output === "json" || output === "yaml") return void deps.stdout.write(record(task, output));
+    const task = toTaskRecord(found.object);
+    if (output === "json" || output === "yaml") return void deps.stdout.write(serialize(task, output));
     const now = deps.clock.wall();
     const paint = paintFor(deps.stdout, deps.env);
     const { checkpoint, decision } = task;
@@ -211,12 +215,15 @@ export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promi
       ["State", `${shownState(task.state, paint)} (${printable(task.reason)}): ${means}`],
       [
         "Checkpoint",
-        checkpoint === undefined ? "none" : `${checkpoint.sequence}: ${shortened(checkpoint.value)}`,
+        checkpoint === undefined ? "none" : `${checkpoint.sequence}: ${truncate(checkpoint.value)}`,
       ],
     ];
     if (task.state === "Leased" || task.state === "Running") {
       const resource = { namespace: ref.namespace, name: found.object.spec.resource };
-      facts.push(["Held by", printable(await heldNow(client, resource, () => deps.clock.wall()))]);
+      facts.push([
+        "Held by",
+        printable(await describeCurrentHolder(client, resource, () => deps.clock.wall())),
+      ]);
     }
     facts.push(...(await diagnose(client, found.object)));
     if (decision !== undefined)
@@ -237,12 +244,12 @@ export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promi
   }
 };
 
-const shortened = (value: string): string => {
+const truncate = (value: string): string => {
   const line = printable(value);
   return line.length <= 80 ? line : `${line.slice(0, 79)}…`;
 };
 
-const answerMs = 15_000;
+const requestTimeoutMs = 15_000;
 
 const decide = async (
   text: string,
@@ -250,13 +257,13 @@ const decide = async (
   deps: CliDeps,
   choice: (reason: string) => DecisionBody,
 ): Promise<void> => {
-  const ref = resourceNamed(text, flags.namespace ?? "");
+  const ref = parseResourceArg(text, flags.namespace ?? "");
   const task = keyOf(ref);
   const decision = choice(checkedReason(flags.reason));
-  const access = await reach(flags, ref.namespace, deps, { decides: true });
+  const access = await connectCoordinator(flags, ref.namespace, deps, { isOperator: true });
   try {
-    const reply = await access.tasks.decide(task, decision, answerMs);
-    const { state, checkpoint } = valueOf(reply, task, `fenceline tasks show ${task}`);
+    const reply = await access.tasks.decide(task, decision, requestTimeoutMs);
+    const { state, checkpoint } = unwrapReply(reply, task, `fenceline tasks show ${task}`);
     const from = checkpoint === undefined ? "from the start" : `from checkpoint ${checkpoint.sequence}`;
     deps.stdout.write(`${task} is ${printable(state)}${state === "Pending" ? `: it resumes ${from}` : ""}\n`);
   } finally {

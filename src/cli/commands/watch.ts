@@ -11,8 +11,8 @@ import { formatMicroTime } from "../../runtime/microtime.ts";
 import { connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError, signalCode } from "../errors.ts";
-import { type GetFlags, outputOf, resourceNamed } from "./get.ts";
-import { cells, heads, readAll, readOne, resourceView, type ResourceView } from "../output/show.ts";
+import { type GetFlags, parseOutputFormat, parseResourceArg } from "./get.ts";
+import { cells, tableHeadings, readAll, readOne, resourceView, type ResourceView } from "../output/show.ts";
 import { printable, printableDeep } from "../output/text.ts";
 
 /** A fixed time, so that rows can be compared regardless of their AGE column. */
@@ -54,14 +54,14 @@ const makePrinter = (
   const line = (value: unknown): unknown => stdout.write(`${JSON.stringify(printableDeep(value))}\n`);
   const time = (): string => `${formatMicroTime(clock.wall()).slice(11, 19)}Z`;
   for (const one of first) measure([time(), ...cells(one, options())]);
-  if (!flags.json) row(["TIME".padEnd(9), ...heads(options())]);
+  if (!flags.json) row(["TIME".padEnd(9), ...tableHeadings(options())]);
 
   return {
     print(one) {
       const { state } = one;
-      const { updated: _, leaseExpiry: __, ...news } = state;
+      const { updated: _, leaseExpiry: __, ...compared } = state;
       // Skip a row that differs from the previous one only in age.
-      const now = JSON.stringify(flags.json ? news : cells(one, { ...options(), now: ageless }));
+      const now = JSON.stringify(flags.json ? compared : cells(one, { ...options(), now: ageless }));
       if (printed.get(state.resource) === now) return;
       printed.set(state.resource, now);
       if (flags.json) line(state);
@@ -78,12 +78,12 @@ const makePrinter = (
 /** Runs until SIGINT or SIGTERM; resolves with the exit code of that signal. */
 export const watch = async (text: string | undefined, flags: GetFlags, deps: CliDeps): Promise<number> => {
   const { clock, random, process, stderr } = deps;
-  const output = outputOf(flags.output);
+  const output = parseOutputFormat(flags.output);
   if (output === "yaml")
     throw new CliError("usage", "watch does not support -o yaml: use -o json for one JSON object per line");
   const connection = connect(flags, deps);
   const { client, transport } = connection;
-  const one = text === undefined ? undefined : resourceNamed(text, connection.namespace);
+  const one = text === undefined ? undefined : parseResourceArg(text, connection.namespace);
   const namespace = one?.namespace ?? connection.listed;
   const now = () => clock.wall();
 
@@ -106,9 +106,9 @@ export const watch = async (text: string | undefined, flags: GetFlags, deps: Cli
         void stderr.write(`fenceline: watch interrupted, retrying: ${printable(reason)}\n`),
     };
     // Print nothing until both caches have synced: partial state would look like a change.
-    let level = false;
-    const look = (resource: FencedResource | undefined): void => {
-      if (!level || resource === undefined) return;
+    let cachesSynced = false;
+    const printResource = (resource: FencedResource | undefined): void => {
+      if (!cachesSynced || resource === undefined) return;
       const { namespace, name } = resource.metadata;
       if (one !== undefined && keyOf(one) !== keyOf(resource.metadata)) return;
       printer.print(resourceView(resource, leases.get({ namespace, name: leaseName(name) }), clock.wall()));
@@ -118,7 +118,7 @@ export const watch = async (text: string | undefined, flags: GetFlags, deps: Cli
       kind: fencedResourceKind,
       onChange: ({ type, object }) => {
         if (type === "deleted") printer.gone(object.metadata);
-        else look(object);
+        else printResource(object);
       },
     });
     const leases = makeReflector<LeaseObject>({
@@ -126,7 +126,7 @@ export const watch = async (text: string | undefined, flags: GetFlags, deps: Cli
       kind: leaseKind,
       labelSelector: resourceLabel,
       onChange: ({ object: { metadata } }) =>
-        look(
+        printResource(
           resources
             .list()
             .find(
@@ -139,8 +139,8 @@ export const watch = async (text: string | undefined, flags: GetFlags, deps: Cli
     const running = [resources.start(stop.signal), leases.start(stop.signal)];
     void Promise.all([resources.synced(), leases.synced()]).then(
       () => {
-        level = true;
-        for (const resource of resources.list()) look(resource);
+        cachesSynced = true;
+        for (const resource of resources.list()) printResource(resource);
       },
       () => {},
     );

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { parseFencedResource } from "../../api/fenced-resource.ts";
 import { leaseSchema } from "../../api/lease.ts";
 import { leaseAnnotations, leaseName, resourceLabel } from "../../api/names.ts";
-import { resourceView, timeOf } from "../output/show.ts";
+import { resourceView, parseTimestamp } from "../output/show.ts";
 import { explain } from "./why.ts";
 
 const condition = (status: string, reason: string, message: string) => ({
@@ -159,7 +159,7 @@ it.each<[string, ReturnType<typeof resource>, ReturnType<typeof lease> | undefin
     "shop/orders has never been held. New grants are blocked: the controller has not reconciled the resource yet; if this persists, run fenceline doctor.",
   ],
 ])("%s", (_, declared, record, time, text) => {
-  const now = timeOf(`2026-12-01T${time}.000000Z`);
+  const now = parseTimestamp(`2026-12-01T${time}.000000Z`);
   if (now === undefined) throw new Error("no time");
   expect(explain(resourceView(declared, record, now), now)).toBe(text);
 });

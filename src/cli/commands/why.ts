@@ -13,22 +13,22 @@
  * its own clock.
  */
 import { splitCode } from "../../api/checks.ts";
-import { validCredit } from "../../core/lease.ts";
+import { validTokenRange } from "../../core/lease.ts";
 import type { WallTime } from "../../core/time.ts";
 import { readLease } from "../../kube/leases.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
 import { explainHolderPod } from "../holder-pod.ts";
-import { resourceNamed } from "./get.ts";
-import { readOne, type ResourceView, secondsBetween, timeOf } from "../output/show.ts";
-import { columns, printable, span } from "../output/text.ts";
+import { parseResourceArg } from "./get.ts";
+import { readOne, type ResourceView, secondsBetween, parseTimestamp } from "../output/show.ts";
+import { columns, printable, formatSeconds } from "../output/text.ts";
 
-const moment = (text: string): string => text.replace(/\.\d+(?=Z$)/, "");
+const stripFraction = (text: string): string => text.replace(/\.\d+(?=Z$)/, "");
 
-const whoHas = ({ state }: ResourceView, now: WallTime): string => {
+const describeHolder = ({ state }: ResourceView, now: WallTime): string => {
   const { resource, holder, holderLabel, holderPod, highestToken, expired } = state;
-  const since = timeOf(state.acquired);
-  const end = timeOf(state.leaseExpiry);
+  const since = parseTimestamp(state.acquired);
+  const end = parseTimestamp(state.leaseExpiry);
   if (holder === null)
     return highestToken === "0"
       ? `${resource} has never been held.`
@@ -36,18 +36,18 @@ const whoHas = ({ state }: ResourceView, now: WallTime): string => {
   const from =
     since === undefined
       ? ""
-      : `, since ${moment(state.acquired ?? "")} (${span(secondsBetween(since, now))} ago)`;
+      : `, since ${stripFraction(state.acquired ?? "")} (${formatSeconds(secondsBetween(since, now))} ago)`;
   const name = holderLabel ?? holderPod ?? holder;
   if (!expired) return `${name} holds ${resource} with token ${highestToken}${from}.`;
-  const ran = end === undefined || end > now ? "" : ` ${span(secondsBetween(end, now))} ago`;
+  const ran = end === undefined || end > now ? "" : ` ${formatSeconds(secondsBetween(end, now))} ago`;
   return `${name} held ${resource} with token ${highestToken}${from}; its lease expired${ran}, and there is no new holder yet.`;
 };
 
 /** Describes the waiters. Each replica reports only its first few names. Rejected clients that retry are not counted. */
-const whoWaits = (one: ResourceView): string | undefined => {
+const describeWaiters = (one: ResourceView): string | undefined => {
   const { resource, state } = one;
   const { waiters } = state;
-  if (waiters === 0) return obstacle(one) === undefined ? "No clients are waiting." : undefined;
+  if (waiters === 0) return findGrantBlocker(one) === undefined ? "No clients are waiting." : undefined;
   const names = Object.values(resource.status?.waitersByReplica ?? {}).flatMap((each) => each.names ?? []);
   if (names.length === 0) return waiters === 1 ? "One client is waiting." : `${waiters} clients are waiting.`;
   const others = waiters - names.length;
@@ -56,7 +56,7 @@ const whoWaits = (one: ResourceView): string | undefined => {
 };
 
 /** Why new grants are blocked and how to fix it, or undefined if they are not. */
-const obstacle = ({ resource, state }: ResourceView): string | undefined => {
+const findGrantBlocker = ({ resource, state }: ResourceView): string | undefined => {
   const ready = resource.status?.conditions?.find(({ type }) => type === "Ready");
   if (ready === undefined)
     return "the controller has not reconciled the resource yet; if this persists, run fenceline doctor";
@@ -71,7 +71,7 @@ const secondsLeft = ({ resource, lease, state }: ResourceView, now: WallTime): n
   const isFenced = state.guarantee === "Fenced";
   const delay = isFenced ? 0 : lockDelaySeconds;
   const left = (from: string | null | undefined, seconds: number): number => {
-    const time = timeOf(from);
+    const time = parseTimestamp(from);
     return time === undefined ? 0 : Math.max(0, Math.ceil(seconds - secondsBetween(time, now)));
   };
   if (state.holder !== null) return left(state.leaseExpiry, delay);
@@ -79,18 +79,18 @@ const secondsLeft = ({ resource, lease, state }: ResourceView, now: WallTime): n
   const isClean =
     isFenced ||
     state.highestToken === "0" ||
-    (view !== undefined && !view.unclean && validCredit(view) !== undefined);
+    (view !== undefined && !view.unclean && validTokenRange(view) !== undefined);
   return isClean
     ? 0
     : left(lease?.spec.renewTime ?? lease?.metadata.creationTimestamp, durationSeconds + delay);
 };
 
-const whatNext = (one: ResourceView, now: WallTime): string => {
+const describeNextGrant = (one: ResourceView, now: WallTime): string => {
   const { state } = one;
-  const wrong = obstacle(one);
-  if (wrong !== undefined) return `New grants are blocked: ${wrong}.`;
+  const blocker = findGrantBlocker(one);
+  if (blocker !== undefined) return `New grants are blocked: ${blocker}.`;
   const seconds = secondsLeft(one, now);
-  const soon = seconds === 0 ? "immediately" : `in ${span(seconds)}`;
+  const soon = seconds === 0 ? "immediately" : `in ${formatSeconds(seconds)}`;
   if (state.holder !== null && !state.expired)
     return `It can be granted again when the holder releases it or, if the holder stops renewing, ${soon}.`;
   return seconds === 0
@@ -100,13 +100,17 @@ const whatNext = (one: ResourceView, now: WallTime): string => {
 
 /** Builds the explanation from the same objects that `get` reads. */
 export const explain = (one: ResourceView, now: WallTime, pod?: string): string =>
-  printable([whoHas(one, now), pod, whoWaits(one), whatNext(one, now)].filter(Boolean).join(" "));
+  printable(
+    [describeHolder(one, now), pod, describeWaiters(one), describeNextGrant(one, now)]
+      .filter(Boolean)
+      .join(" "),
+  );
 
 export const why = async (text: string, flags: ClusterFlags, deps: CliDeps): Promise<void> => {
   const { client, namespace, close } = connect(flags, deps);
   const now = () => deps.clock.wall();
   try {
-    const one = await readOne(client, resourceNamed(text, namespace), now);
+    const one = await readOne(client, parseResourceArg(text, namespace), now);
     const pod = await explainHolderPod(client, one);
     deps.stdout.write(columns([[explain(one, now(), pod)]], "", deps.stdout.columns));
   } finally {

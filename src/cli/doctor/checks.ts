@@ -26,34 +26,39 @@ import {
   serviceAccountKind,
   serviceKind,
 } from "./cluster.ts";
-import { CannotLook, error, type CheckFinding } from "./finding.ts";
+import { InconclusiveCheckError, error, type CheckFinding } from "./finding.ts";
 import {
-  judgeDefinitions,
-  judgeInstalledVersion,
-  judgeInstaller,
-  judgePolicies,
-  judgeReplicas,
-  judgeRights,
-  judgeTrialPod,
-  judgeVersion,
-  judgeWebhook,
-  judgeWorker,
+  checkCrds,
+  checkInstalledVersion,
+  checkInstaller,
+  checkPolicies,
+  checkReplicas,
+  checkPermissions,
+  checkDryRunPod,
+  checkVersion,
+  checkWebhook,
+  checkWorker,
 } from "./installation.ts";
 import {
   isAccepted,
-  judgeBoundaries,
-  judgeClocks,
-  judgeEffects,
-  judgeLeases,
-  judgeLogins,
-  judgeRefusals,
-  judgeSequences,
-  judgeSpecs,
-  judgeTasks,
-  judgeWaiters,
+  checkBoundaries,
+  checkClocks,
+  checkEffects,
+  checkLeases,
+  checkDatabaseRoles,
+  checkStaleWrites,
+  checkSequences,
+  checkSpecs,
+  checkTasks,
+  checkWaiters,
 } from "./resources.ts";
 import { checkTaskProgress } from "./tasks.ts";
-import { clusterRights, installerRights, servedRights, systemRights } from "./permissions.ts";
+import {
+  clusterPermissions,
+  installerPermissions,
+  watchedNamespacePermissions,
+  systemPermissions,
+} from "./permissions.ts";
 
 const specs = async <T extends KubeObject & { spec: object }>(
   { client }: Cluster,
@@ -70,55 +75,55 @@ const specs = async <T extends KubeObject & { spec: object }>(
 const missing = async (
   cluster: Cluster,
   account: string | undefined,
-  rights: readonly Permission[],
+  permissions: readonly Permission[],
 ): Promise<Permission[]> => {
-  const allowed = await Promise.all(rights.map((right) => cluster.may(account, right)));
-  return rights.filter((_, at) => allowed[at] !== true);
+  const allowed = await Promise.all(permissions.map((permission) => cluster.may(account, permission)));
+  return permissions.filter((_, at) => allowed[at] !== true);
 };
 
 const decode = (text: string | undefined): string => Buffer.from(text ?? "", "base64").toString();
 
-const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<CheckFinding[]>> = {
+const checkRunners: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<CheckFinding[]>> = {
   async FL001(cluster) {
     try {
-      return judgeVersion((await cluster.version()).version);
+      return checkVersion((await cluster.version()).version);
     } catch (failure) {
       if (!(failure instanceof KubeError) || failure.code === "forbidden") throw failure;
       return [error(failure.message, "kubectl get --raw /version")];
     }
   },
 
-  FL002: async (cluster) => judgeInstaller(await missing(cluster, undefined, installerRights)),
+  FL002: async (cluster) => checkInstaller(await missing(cluster, undefined, installerPermissions)),
 
   async FL003(cluster) {
     const { time, seen } = await cluster.version();
     const leases = [...(await cluster.nodeLeases()), ...(await cluster.leases())];
-    return judgeClocks(leases, time === undefined ? undefined : secondsBetween(time, seen));
+    return checkClocks(leases, time === undefined ? undefined : secondsBetween(time, seen));
   },
 
-  FL004: async (cluster) => judgeDefinitions(await specs(cluster, definitionKind)),
+  FL004: async (cluster) => checkCrds(await specs(cluster, definitionKind)),
 
   async FL005(cluster) {
     const installation = await cluster.installation();
     const [policies, bindings] = await Promise.all([specs(cluster, policyKind), specs(cluster, bindingKind)]);
-    return judgePolicies({ policies, bindings }, installation);
+    return checkPolicies({ policies, bindings }, installation);
   },
 
   async FL006(cluster) {
     const installation = await cluster.installation();
     const { namespace, served, tasks } = installation;
-    const inServed = servedRights.filter(({ group }) => tasks || group !== "batch");
+    const inServed = watchedNamespacePermissions.filter(({ group }) => tasks || group !== "batch");
     const scopes = served.length === 0 ? [undefined] : served;
-    const rights = [
-      ...clusterRights,
-      ...systemRights.map((right) => ({ ...right, namespace })),
-      ...scopes.flatMap((scope) => inServed.map((right) => ({ ...right, namespace: scope }))),
+    const permissions = [
+      ...clusterPermissions,
+      ...systemPermissions.map((permission) => ({ ...permission, namespace })),
+      ...scopes.flatMap((scope) => inServed.map((permission) => ({ ...permission, namespace: scope }))),
     ];
     const used =
       served.length === 0 ? [] : (await cluster.resources()).map(({ metadata }) => metadata.namespace);
     const unserved = [...new Set(used)].filter((each) => !served.includes(each));
-    return judgeRights(
-      await missing(cluster, `${namespace}/${systemAccount}`, rights),
+    return checkPermissions(
+      await missing(cluster, `${namespace}/${systemAccount}`, permissions),
       unserved,
       installation,
     );
@@ -139,7 +144,7 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
     const deployment =
       ready.length === 0 ? await client.get(deploymentKind, { namespace, name: systemService }) : undefined;
     const wanted = deployment?.outcome === "found" ? deployment.object.spec.replicas : undefined;
-    return judgeReplicas({ families, ready, wanted }, found);
+    return checkReplicas({ families, ready, wanted }, found);
   },
 
   async FL008({ client, installation, now }) {
@@ -148,7 +153,7 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
     const configuration = await client.get(webhookConfigurationKind, { name: webhookName });
     const secret = await client.get(secretKind, { namespace, name: "fenceline-tls" });
     const data = secret.outcome === "found" ? secret.object.data : undefined;
-    return judgeWebhook(
+    return checkWebhook(
       configuration.outcome === "found" ? configuration.object : undefined,
       { chain: decode(data?.["tls.crt"]), authorities: decode(data?.["ca.crt"]) },
       now(),
@@ -162,30 +167,33 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
     const account = await client.get(serviceAccountKind, { namespace, name });
     const resources = await readPages(client, fencedResourceKind, { namespace });
     const names = resources.length === 0 ? [undefined] : resources.map(({ metadata }) => metadata.name);
-    const right = { verb: "acquire", group, resource: "fencedresources", namespace };
+    const permission = { verb: "acquire", group, resource: "fencedresources", namespace };
     const allowed = await Promise.all(
-      names.map(async (each) => [each ?? "", await cluster.may(worker, { ...right, name: each })] as const),
+      names.map(
+        async (each) => [each ?? "", await cluster.may(worker, { ...permission, name: each })] as const,
+      ),
     );
-    return judgeWorker(worker, account.outcome === "found", new Map(allowed));
+    return checkWorker(worker, account.outcome === "found", new Map(allowed));
   },
 
-  FL010: async ({ resources, now }) => judgeSpecs(await resources(), now()),
-  FL011: async ({ resources, leases, now }) => judgeWaiters(await resources(), await leases(), now()),
-  FL012: async ({ resources, leases, now }) => judgeLeases(await resources(), await leases(), now()),
+  FL010: async ({ resources, now }) => checkSpecs(await resources(), now()),
+  FL011: async ({ resources, leases, now }) => checkWaiters(await resources(), await leases(), now()),
+  FL012: async ({ resources, leases, now }) => checkLeases(await resources(), await leases(), now()),
   FL013: async (cluster) =>
-    judgeSequences(
+    checkSequences(
       await cluster.resources(),
       await readPages(cluster.client, fencedSequenceKind, { namespace: undefined }),
     ),
   FL014: async ({ resources, tasks }) => [
-    ...judgeEffects(await resources()),
-    ...judgeTasks(await tasks()),
+    ...checkEffects(await resources()),
+    ...checkTasks(await tasks()),
     ...checkTaskProgress(await tasks(), await resources()),
   ],
 
   async FL015(cluster, scope) {
     for (const code of ["FL007", "FL008"] as const)
-      if ((await looks[code](cluster, scope)).length > 0) throw new CannotLook(`${code} must pass first`);
+      if ((await checkRunners[code](cluster, scope)).length > 0)
+        throw new InconclusiveCheckError(`${code} must pass first`);
     const installation = await cluster.installation();
     const [own, account] = scope.worker?.split("/") ?? [];
     const resources = (await cluster.resources()).map(({ metadata }) => metadata);
@@ -193,27 +201,27 @@ const looks: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<Check
     const names = new Map(resources.map(({ namespace, name }) => [namespace, name]));
     const places = own === undefined ? [...names.keys()] : [own];
     if (places.length === 0) places.push(cluster.namespace ?? installation.served[0] ?? "default");
-    let unclear: CannotLook | undefined;
+    let inconclusive: InconclusiveCheckError | undefined;
     for (const namespace of places)
       try {
         if (!(await cluster.may(undefined, { verb: "create", group: "", resource: "pods", namespace })))
-          throw new CannotLook(`you lack permission to create pods in ${namespace}`);
+          throw new InconclusiveCheckError(`you lack permission to create pods in ${namespace}`);
         const refusal = await cluster.refusalOfPod(namespace, names.get(namespace) ?? "any", account);
-        const found = judgeTrialPod(namespace, refusal, installation);
+        const found = checkDryRunPod(namespace, refusal, installation);
         // The fault is in the installation, so other namespaces would report the same.
         if (found.length > 0) return found;
       } catch (failure) {
-        if (!(failure instanceof CannotLook)) throw failure;
-        unclear ??= failure;
+        if (!(failure instanceof InconclusiveCheckError)) throw failure;
+        inconclusive ??= failure;
       }
-    if (unclear !== undefined) throw unclear;
+    if (inconclusive !== undefined) throw inconclusive;
     return [];
   },
 
-  FL017: async ({ installation }, { version }) => judgeInstalledVersion(version, await installation()),
-  FL016: async (_, { logins }) => judgeLogins((await logins?.()) ?? []),
-  FL018: async ({ resources }) => judgeBoundaries(await resources()),
-  FL019: async ({ resources, now }) => judgeRefusals(await resources(), now()),
+  FL017: async ({ installation }, { version }) => checkInstalledVersion(version, await installation()),
+  FL016: async (_, { logins }) => checkDatabaseRoles((await logins?.()) ?? []),
+  FL018: async ({ resources }) => checkBoundaries(await resources()),
+  FL019: async ({ resources, now }) => checkStaleWrites(await resources(), now()),
   async FL020({ client, namespace, resources }) {
     const held = (await resources()).filter(({ status }) => status?.holder?.pod !== undefined);
     if (held.length === 0) return [];
@@ -264,7 +272,7 @@ export interface Scope {
   local: boolean;
 }
 
-const isAsked = ([code, { group, when }]: (typeof checkList)[number], scope: Scope): boolean => {
+const isSelected = ([code, { group, when }]: (typeof checkList)[number], scope: Scope): boolean => {
   if (when === "database") return scope.logins !== undefined;
   if (scope.local) return group === "Resources" || code === "FL001";
   if (scope.before) return when === "before" || when === "always";
@@ -272,23 +280,27 @@ const isAsked = ([code, { group, when }]: (typeof checkList)[number], scope: Sco
 };
 
 export const diagnose = async (cluster: Cluster, scope: Scope): Promise<CheckReport[]> => {
-  const look = async ([code, { group, title }]: (typeof checkList)[number]): Promise<CheckReport> => {
+  const runCheck = async ([code, { group, title }]: (typeof checkList)[number]): Promise<CheckReport> => {
     const text = { code, group, title };
     try {
-      const findings = await looks[code](cluster, scope);
+      const findings = await checkRunners[code](cluster, scope);
       const marked = await Promise.all(findings.map((finding) => withAcceptance(cluster, code, finding)));
       return { ...text, result: resultOf(marked), findings: marked };
     } catch (failure) {
       if (
-        !(failure instanceof KubeError || failure instanceof DatabaseError || failure instanceof CannotLook)
+        !(
+          failure instanceof KubeError ||
+          failure instanceof DatabaseError ||
+          failure instanceof InconclusiveCheckError
+        )
       )
         throw failure;
       return { ...text, result: "unknown", reason: failure.message, findings: [] };
     }
   };
-  const [first, ...others] = checkList.filter((check) => isAsked(check, scope));
-  const reached = first === undefined ? [] : [await look(first)];
+  const [first, ...others] = checkList.filter((check) => isSelected(check, scope));
+  const reached = first === undefined ? [] : [await runCheck(first)];
   // All other checks need a reachable API server of a supported version.
   if (reached.some(({ result }) => result === "error")) return reached;
-  return [...reached, ...(await Promise.all(others.map(look)))];
+  return [...reached, ...(await Promise.all(others.map(runCheck)))];
 };

@@ -10,8 +10,8 @@ import { systemNamespace, systemService } from "../../api/names.ts";
 import { accessReview, accessReviewPath, ownAccessReviewPath } from "../../api/review.ts";
 import type { WallTime } from "../../core/time.ts";
 import { KubeError } from "../../kube/errors.ts";
-import { answerError, pathOf } from "../../kube/http.ts";
-import { configMapKind, fencedResourceKind, fencedTaskKind, kindOf, podKind } from "../../kube/kinds.ts";
+import { responseError, buildApiPath } from "../../kube/http.ts";
+import { configMapKind, fencedResourceKind, fencedTaskKind, defineKind, podKind } from "../../kube/kinds.ts";
 import type { KubeClient, ObjectMeta, Transport } from "../../kube/types.ts";
 import { makeLimiter } from "../../runtime/limiter.ts";
 import { parseTime } from "../../runtime/microtime.ts";
@@ -19,28 +19,28 @@ import { readPages } from "../output/show.ts";
 
 const any = z.looseObject({});
 
-export const definitionKind = kindOf(
+export const definitionKind = defineKind(
   "apiextensions.k8s.io/v1",
   "CustomResourceDefinition",
   "customresourcedefinitions",
   z.object({ metadata: objectMetaSchema, spec: any }),
   false,
 );
-export const policyKind = kindOf(
+export const policyKind = defineKind(
   "admissionregistration.k8s.io/v1",
   "ValidatingAdmissionPolicy",
   "validatingadmissionpolicies",
   z.object({ metadata: objectMetaSchema, spec: any }),
   false,
 );
-export const bindingKind = kindOf(
+export const bindingKind = defineKind(
   "admissionregistration.k8s.io/v1",
   "ValidatingAdmissionPolicyBinding",
   "validatingadmissionpolicybindings",
   z.object({ metadata: objectMetaSchema, spec: any }),
   false,
 );
-export const serviceKind = kindOf(
+export const serviceKind = defineKind(
   "v1",
   "Service",
   "services",
@@ -49,19 +49,19 @@ export const serviceKind = kindOf(
     spec: z.object({ ipFamilies: z.array(z.string()).default([]) }).prefault({}),
   }),
 );
-export const deploymentKind = kindOf(
+export const deploymentKind = defineKind(
   "apps/v1",
   "Deployment",
   "deployments",
   z.object({ metadata: objectMetaSchema, spec: z.object({ replicas: z.number().default(1) }) }),
 );
-export const serviceAccountKind = kindOf(
+export const serviceAccountKind = defineKind(
   "v1",
   "ServiceAccount",
   "serviceaccounts",
   z.object({ metadata: objectMetaSchema }),
 );
-export const endpointSliceKind = kindOf(
+export const endpointSliceKind = defineKind(
   "discovery.k8s.io/v1",
   "EndpointSlice",
   "endpointslices",
@@ -97,7 +97,7 @@ const writtenLeaseSchema = leaseSchema.extend({
 /** Namespace of the node heartbeat Leases. */
 export const nodeNamespace = "kube-node-lease";
 export type WrittenLease = z.infer<typeof writtenLeaseSchema>;
-const writtenLeaseKind = kindOf("coordination.k8s.io/v1", "Lease", "leases", writtenLeaseSchema);
+const writtenLeaseKind = defineKind("coordination.k8s.io/v1", "Lease", "leases", writtenLeaseSchema);
 
 /** Settings of the Fenceline installation found in the cluster. */
 export interface Installation {
@@ -124,7 +124,7 @@ export interface Permission {
 }
 
 /** A small pod that requests agent injection and meets the restricted Pod Security Standard. */
-const trialPod = (resource: string, serviceAccountName: string | undefined) => ({
+const dryRunPod = (resource: string, serviceAccountName: string | undefined) => ({
   apiVersion: "v1",
   kind: "Pod",
   metadata: {
@@ -173,7 +173,7 @@ const configSchema = z.object({
 });
 
 /** Chooses how to restore the installation from the Helm metadata on one of its objects. */
-export const restoreBy = (
+export const restoreCommand = (
   { labels, annotations }: Pick<ObjectMeta, "labels" | "annotations">,
   namespace: string,
 ): string => {
@@ -185,10 +185,10 @@ export const restoreBy = (
 };
 
 /** Maximum number of concurrent access reviews. Each may open its own connection. */
-const questionsMost = 8;
+const maxConcurrentReviews = 8;
 
 export const makeCluster = ({ client, transport, namespace, now }: ClusterOptions) => {
-  const questions = makeLimiter(questionsMost);
+  const reviewLimiter = makeLimiter(maxConcurrentReviews);
   return {
     client,
     namespace,
@@ -197,7 +197,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
     version: once(async () => {
       const request = { method: "GET", path: "/version", verb: "get", resource: "version" } as const;
       const answer = await transport.request(request);
-      if (answer.status !== 200) throw answerError(request, answer, transport);
+      if (answer.status !== 200) throw responseError(request, answer, transport);
       const { date } = answer.headers;
       return {
         version: versionSchema.parse(JSON.parse(answer.body)).gitVersion,
@@ -217,7 +217,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
       return {
         namespace: where,
         version: service?.metadata.labels?.["app.kubernetes.io/version"],
-        restore: restoreBy((map ?? service)?.metadata ?? {}, where),
+        restore: restoreCommand((map ?? service)?.metadata ?? {}, where),
         served: config?.watchNamespaces ?? [],
         tasks: config?.tasks ?? true,
         agentRepository: config?.injection?.image.replace(/(@.*|:[^/]*)$/, ""),
@@ -233,7 +233,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
     /** Creates an injected pod as a dry run. Returns the API server's error, or undefined if the pod is admitted. */
     async refusalOfPod(namespace: string, resource: string, account?: string): Promise<string | undefined> {
       try {
-        await client.post(`${pathOf(podKind, namespace)}?dryRun=All`, trialPod(resource, account));
+        await client.post(`${buildApiPath(podKind, namespace)}?dryRun=All`, dryRunPod(resource, account));
         return undefined;
       } catch (failure) {
         if (!(failure instanceof KubeError) || failure.status === undefined) throw failure;
@@ -242,13 +242,13 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
     },
 
     /** Checks a permission for a ServiceAccount, or for the current user if `account` is undefined. */
-    async may(account: string | undefined, { resource: path, ...right }: Permission): Promise<boolean> {
+    async may(account: string | undefined, { resource: path, ...permission }: Permission): Promise<boolean> {
       const [resource, subresource] = path.split("/");
-      const resourceAttributes = { ...right, resource, subresource };
+      const resourceAttributes = { ...permission, resource, subresource };
       const [from, name] = account?.split("/") ?? [];
       const groups = ["system:authenticated", "system:serviceaccounts", `system:serviceaccounts:${from}`];
       const isOwn = account === undefined;
-      const give = await questions.take();
+      const releaseSlot = await reviewLimiter.take();
       try {
         const answer = await client.post(isOwn ? ownAccessReviewPath : accessReviewPath, {
           apiVersion: "authorization.k8s.io/v1",
@@ -260,7 +260,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
         });
         return accessReview.parse(answer).status.allowed;
       } finally {
-        give();
+        releaseSlot();
       }
     },
   };

@@ -10,7 +10,7 @@ export interface CheckFinding {
 }
 
 /** Thrown when a check cannot determine a result. The message gives the reason. */
-export class CannotLook extends Error {}
+export class InconclusiveCheckError extends Error {}
 
 export const error = (message: string, hint: string, resource?: string): CheckFinding => ({
   result: "error",

@@ -7,21 +7,21 @@ import { systemAccount, systemNamespace } from "../../api/names.ts";
 import { definitions } from "../../manifests/manifests.ts";
 import { policies } from "../../manifests/policies.ts";
 import { injectionWebhook } from "../../manifests/webhook.ts";
-import { timeOf } from "../output/show.ts";
-import { restoreBy, type Permission } from "./cluster.ts";
-import { CannotLook } from "./finding.ts";
+import { parseTimestamp } from "../output/show.ts";
+import { restoreCommand, type Permission } from "./cluster.ts";
+import { InconclusiveCheckError } from "./finding.ts";
 import {
-  judgeDefinitions,
-  judgeInstalledVersion,
-  judgePolicies,
-  judgeReplicas,
-  judgeRights,
-  judgeTrialPod,
-  judgeVersion,
-  judgeWebhook,
-  judgeWorker,
+  checkCrds,
+  checkInstalledVersion,
+  checkPolicies,
+  checkReplicas,
+  checkPermissions,
+  checkDryRunPod,
+  checkVersion,
+  checkWebhook,
+  checkWorker,
 } from "./installation.ts";
-import { clusterRights, servedRights, systemRights } from "./permissions.ts";
+import { clusterPermissions, watchedNamespacePermissions, systemPermissions } from "./permissions.ts";
 
 const agentRepository = "mirror/fenceline";
 const installation = {
@@ -41,7 +41,7 @@ it.each([
   ["v1.32.9", false],
   ["unknown", false],
 ])("version %s is supported: %s", (version, isFine) => {
-  expect(judgeVersion(version)).toHaveLength(isFine ? 0 : 1);
+  expect(checkVersion(version)).toHaveLength(isFine ? 0 : 1);
 });
 
 const specOf = (object: JsonSchema) => object["spec"] as JsonSchema;
@@ -54,13 +54,13 @@ it("reports an outdated CRD that would prune a field", () => {
         .map(customResourceDefinition)
         .map((object): [string, JsonSchema] => [nameOf(object), structuredClone(specOf(object))]),
     );
-  expect(judgeDefinitions(found())).toEqual([]);
+  expect(checkCrds(found())).toEqual([]);
   const older = found();
   const { versions } = older.get("fencedresources.fenceline.dev") as {
     versions: { schema: { openAPIV3Schema: { properties: Record<string, { properties: JsonSchema }> } } }[];
   };
   delete versions[0]?.schema.openAPIV3Schema.properties["spec"]?.properties["suspend"];
-  expect(messages(judgeDefinitions(older))).toEqual([
+  expect(messages(checkCrds(older))).toEqual([
     "error: fencedresources.fenceline.dev is outdated and prunes spec.suspend",
   ]);
 });
@@ -79,12 +79,12 @@ it("accepts policies and bindings only if they match the manifests, ignoring ser
     }
     return all;
   };
-  expect(judgePolicies(found(), installation)).toEqual([]);
-  expect(judgePolicies(found(), { ...installation, agentRepository: undefined })).toEqual([]);
+  expect(checkPolicies(found(), installation)).toEqual([]);
+  expect(checkPolicies(found(), { ...installation, agentRepository: undefined })).toEqual([]);
   const lax = found((name, _, binding) => {
     if (name.startsWith("leases.") || name.startsWith("warn-jobs.")) binding["validationActions"] = ["Audit"];
   });
-  expect(messages(judgePolicies(lax, installation))).toEqual([
+  expect(messages(checkPolicies(lax, installation))).toEqual([
     "error: the policy leases.fenceline.dev is not fully enforced: its binding was changed",
     "warning: the policy warn-jobs.fenceline.dev is not fully enforced: its binding was changed",
   ]);
@@ -93,17 +93,17 @@ it("accepts policies and bindings only if they match the manifests, ignoring ser
     binding["matchResources"] = { matchPolicy: "Equivalent", objectSelector: {} };
     if (name.startsWith("leases.")) binding["matchResources"] = { namespaceSelector };
   });
-  expect(messages(judgePolicies(nowhere, installation))).toEqual([
+  expect(messages(checkPolicies(nowhere, installation))).toEqual([
     "error: the policy leases.fenceline.dev is not fully enforced: its binding was changed",
   ]);
   const other = found((name, policy) => {
     if (name.startsWith("tasks.")) policy["validations"] = [];
   });
-  expect(messages(judgePolicies(other, installation))).toEqual([
+  expect(messages(checkPolicies(other, installation))).toEqual([
     "warning: the policy tasks.fenceline.dev does not match this version",
   ]);
   // Policies generated for another ServiceAccount would deny the controller itself.
-  expect(judgePolicies(found(), { ...installation, namespace: "elsewhere" })).not.toEqual([]);
+  expect(checkPolicies(found(), { ...installation, namespace: "elsewhere" })).not.toEqual([]);
 });
 
 it("checks the same permissions that deploy/rbac grants", () => {
@@ -125,18 +125,18 @@ it("checks the same permissions that deploy/rbac grants", () => {
           ),
         ),
       );
-  expect(clusterRights).toEqual(rightsOf("ClusterRole", "fenceline-controller"));
-  expect(servedRights).toEqual(rightsOf("ClusterRole", "fenceline-resources"));
-  expect(systemRights).toEqual(rightsOf("Role", "fenceline-controller"));
+  expect(clusterPermissions).toEqual(rightsOf("ClusterRole", "fenceline-controller"));
+  expect(watchedNamespacePermissions).toEqual(rightsOf("ClusterRole", "fenceline-resources"));
+  expect(systemPermissions).toEqual(rightsOf("Role", "fenceline-controller"));
 });
 
 it("reports missing permissions with their namespace, and unwatched namespaces", () => {
   const right: Permission = { verb: "get", group: "batch", resource: "jobs", namespace: "shop" };
-  expect(judgeRights([], [], installation)).toEqual([]);
-  expect(messages(judgeRights([right, right, right, right], [], installation))).toEqual([
+  expect(checkPermissions([], [], installation)).toEqual([]);
+  expect(messages(checkPermissions([right, right, right, right], [], installation))).toEqual([
     "error: fenceline-system/fenceline-controller may not get jobs.batch in shop, get jobs.batch in shop, get jobs.batch in shop, and 1 more",
   ]);
-  expect(judgeRights([], ["depot"], { ...installation, served: ["shop"] })).toMatchObject([
+  expect(checkPermissions([], ["depot"], { ...installation, served: ["shop"] })).toMatchObject([
     { result: "error", hint: "helm upgrade f --set 'watchNamespaces={shop,depot}'" },
   ]);
 });
@@ -150,12 +150,12 @@ it.each([
   [["IPv4"], ["IPv6"], [/an IPv4 address, but no replica.* > helm upgrade f$/]],
 ])("compares Service IP families %j with replica IP families %j", (families, ready, said) => {
   expect(
-    judgeReplicas({ families, ready }, installation).map(({ message, hint }) => `${message} > ${hint}`),
+    checkReplicas({ families, ready }, installation).map(({ message, hint }) => `${message} > ${hint}`),
   ).toEqual(said.map((text) => expect.stringMatching(text)));
 });
 
 it("suggests scaling up a Deployment that has zero replicas", () => {
-  const [found] = judgeReplicas({ families: ["IPv4"], ready: [], wanted: 0 }, installation);
+  const [found] = checkReplicas({ families: ["IPv4"], ready: [], wanted: 0 }, installation);
   expect(found?.hint).toBe("kubectl scale deployment fenceline -n fenceline-system --replicas=2");
 });
 
@@ -170,12 +170,12 @@ it.each([
   ],
 ])("diagnoses a dry-run pod with the admission error: %s", (refusal, said) => {
   expect(
-    judgeTrialPod("shop", refusal, installation).map(({ message, hint }) => `${message} > ${hint}`),
+    checkDryRunPod("shop", refusal, installation).map(({ message, hint }) => `${message} > ${hint}`),
   ).toEqual(said.map((text) => expect.stringMatching(text)));
 });
 
 it("requires an unmodified webhook with a valid certificate that the API server trusts", () => {
-  const now = timeOf("2026-12-01T00:00:00Z");
+  const now = parseTimestamp("2026-12-01T00:00:00Z");
   if (now === undefined) throw new Error("no time");
   const dates = { validFrom: new Date("2026-01-01"), validTo: new Date("2027-01-01") };
   const authority = makeCertificate({ commonName: "authority", ...dates });
@@ -195,7 +195,7 @@ it("requires an unmodified webhook with a valid certificate that the API server 
     webhooks: [{ ...asked, clientConfig: { caBundle: Buffer.from(bundle).toString("base64") } }],
   });
   const judge = (bundle: string | undefined, chain: string, authorities = authority.cert) =>
-    judgeWebhook(
+    checkWebhook(
       bundle === undefined ? undefined : trusting(bundle),
       { chain, authorities },
       now,
@@ -207,7 +207,7 @@ it("requires an unmodified webhook with a valid certificate that the API server 
     ...sound,
     webhooks: sound.webhooks.map((each) => ({ ...each, failurePolicy: "Ignore" })),
   };
-  expect(judgeWebhook(ignoring, { chain: serving.cert, authorities: "" }, now, installation)).toEqual([]);
+  expect(checkWebhook(ignoring, { chain: serving.cert, authorities: "" }, now, installation)).toEqual([]);
   for (const change of [
     { webhooks: [] },
     { webhooks: [{ ...sound.webhooks[0], rules: [] }] },
@@ -217,7 +217,7 @@ it("requires an unmodified webhook with a valid certificate that the API server 
     { webhooks: [{ ...sound.webhooks[0], namespaceSelector: { matchLabels: { team: "nobody" } } }] },
   ]) {
     const changed = { ...sound, ...change } as typeof sound;
-    const found = judgeWebhook(changed, { chain: serving.cert, authorities: "" }, now, installation);
+    const found = checkWebhook(changed, { chain: serving.cert, authorities: "" }, now, installation);
     expect(messages(found)).toEqual([
       "error: the webhook inject.fenceline.dev was changed: pods labeled for injection may start without a token",
     ]);
@@ -246,7 +246,7 @@ it.each([
   ["0.2.0", undefined, []],
   ["0.3.0", "0.2.9", ["warning: the CLI has version 0.3.0, but the installation has 0.2.9"]],
 ])("compares CLI version %s with installed version %s", (own, version, said) => {
-  expect(messages(judgeInstalledVersion(own, { ...installation, version }))).toEqual(
+  expect(messages(checkInstalledVersion(own, { ...installation, version }))).toEqual(
     said.map((text) => expect.stringContaining(text)),
   );
 });
@@ -254,7 +254,7 @@ it.each([
 it("is inconclusive when an unrelated webhook rejects the dry-run pod", () => {
   const refusal =
     '403: admission webhook "images.example" denied the request: app is from no registry of ours';
-  expect(() => judgeTrialPod("shop", refusal, installation)).toThrow(CannotLook);
+  expect(() => checkDryRunPod("shop", refusal, installation)).toThrow(InconclusiveCheckError);
 });
 
 it.each([
@@ -263,7 +263,7 @@ it.each([
   [true, { orders: false }, ["kubectl create rolebinding fenceline-worker -n shop "]],
   [false, {}, ["kubectl create serviceaccount worker -n shop"]],
 ])("checks a worker's ServiceAccount (exists: %s, permissions: %j)", (isThere, may, hints) => {
-  expect(judgeWorker("shop/worker", isThere, new Map(Object.entries(may))).map(({ hint }) => hint)).toEqual(
+  expect(checkWorker("shop/worker", isThere, new Map(Object.entries(may))).map(({ hint }) => hint)).toEqual(
     hints.map((text) => expect.stringContaining(text)),
   );
 });
@@ -276,5 +276,5 @@ it.each([
   [{ labels: { "app.kubernetes.io/managed-by": "Helm" } }, "install the chart again, with your values"],
   [{}, "kubectl apply --server-side --force-conflicts -f deploy/install.yaml"],
 ])("restores an installation with metadata %j using: %s", (metadata, command) => {
-  expect(restoreBy(metadata, "x")).toBe(command);
+  expect(restoreCommand(metadata, "x")).toBe(command);
 });

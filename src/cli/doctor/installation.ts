@@ -9,14 +9,14 @@ import { policies } from "../../manifests/policies.ts";
 import { injectionWebhook } from "../../manifests/webhook.ts";
 import { readCertificate, splitBundle } from "../../runtime/tls/x509.ts";
 import { secondsBetween } from "../output/show.ts";
-import { span } from "../output/text.ts";
+import { formatSeconds } from "../output/text.ts";
 import type { Installation, Permission } from "./cluster.ts";
-import { CannotLook, error, type CheckFinding, warning } from "./finding.ts";
+import { InconclusiveCheckError, error, type CheckFinding, warning } from "./finding.ts";
 
 /** The oldest minor version of Kubernetes 1 that Fenceline runs on. */
 const oldestMinor = 33;
 
-export const judgeVersion = (version: string): CheckFinding[] => {
+export const checkVersion = (version: string): CheckFinding[] => {
   const [, major, minor] = /^v?(\d+)\.(\d+)/.exec(version) ?? [];
   return Number(major) > 1 || Number(minor) >= oldestMinor
     ? []
@@ -29,7 +29,7 @@ export const judgeVersion = (version: string): CheckFinding[] => {
 };
 
 /** Compares the CLI's minor version (`own`) with the installed one. Image tags that are not versions are ignored. */
-export const judgeInstalledVersion = (own: string, { version }: Installation): CheckFinding[] => {
+export const checkInstalledVersion = (own: string, { version }: Installation): CheckFinding[] => {
   const minors = [own, version ?? ""].map((text) => /^v?(\d+\.\d+)\.\d/.exec(text)?.[1]);
   return minors.includes(undefined) || minors[0] === minors[1]
     ? []
@@ -41,15 +41,15 @@ export const judgeInstalledVersion = (own: string, { version }: Installation): C
       ];
 };
 
-const rightText = ({ verb, group, resource, namespace }: Permission): string =>
+const formatPermission = ({ verb, group, resource, namespace }: Permission): string =>
   `${verb} ${resource}${group === "" ? "" : `.${group}`}${namespace === undefined ? "" : ` in ${namespace}`}`;
 
-export const judgeInstaller = (missing: readonly Permission[]): CheckFinding[] =>
+export const checkInstaller = (missing: readonly Permission[]): CheckFinding[] =>
   missing.length === 0
     ? []
     : [
         error(
-          `you lack permission to ${missing.map(rightText).join(", ")}`,
+          `you lack permission to ${missing.map(formatPermission).join(", ")}`,
           "ask a cluster administrator to install Fenceline, or select another user with --context",
         ),
       ];
@@ -62,9 +62,9 @@ interface Schema extends JsonSchema {
 /** Paths of the fields in `wanted` that `found` lacks. */
 const missingFields = (found: Schema | undefined, wanted: Schema, path: string): string[] => [
   ...Object.entries(wanted.properties ?? {}).flatMap(([name, inner]) => {
-    const there = found?.properties?.[name];
+    const installed = found?.properties?.[name];
     const here = path === "" ? name : `${path}.${name}`;
-    return there === undefined ? [here] : missingFields(there, inner, here);
+    return installed === undefined ? [here] : missingFields(installed, inner, here);
   }),
   ...(wanted.items === undefined ? [] : missingFields(found?.items, wanted.items, `${path}[]`)),
 ];
@@ -79,12 +79,12 @@ const schemaOf = (spec: DefinitionSpec | undefined, version: string): Schema | u
 const applyDefinitions = "fenceline crds | kubectl apply --server-side --force-conflicts -f -";
 
 /** @param found The specs of the installed CRDs, by name. */
-export const judgeDefinitions = (found: ReadonlyMap<string, JsonSchema>): CheckFinding[] =>
+export const checkCrds = (found: ReadonlyMap<string, JsonSchema>): CheckFinding[] =>
   definitions.map(customResourceDefinition).flatMap(({ metadata, spec }) => {
-    const there = found.get(metadata.name);
-    if (there === undefined) return [error(`${metadata.name} is not installed`, applyDefinitions)];
+    const installed = found.get(metadata.name);
+    if (installed === undefined) return [error(`${metadata.name} is not installed`, applyDefinitions)];
     const missing = spec.versions.flatMap(({ name, schema }) =>
-      missingFields(schemaOf(there, name), schema.openAPIV3Schema, ""),
+      missingFields(schemaOf(installed, name), schema.openAPIV3Schema, ""),
     );
     return missing.length === 0
       ? []
@@ -116,7 +116,7 @@ export interface PoliciesFound {
   bindings: ReadonlyMap<string, JsonSchema>;
 }
 
-export const judgePolicies = (
+export const checkPolicies = (
   { policies: found, bindings }: PoliciesFound,
   { namespace, agentRepository, restore }: Installation,
 ): CheckFinding[] =>
@@ -128,23 +128,23 @@ export const judgePolicies = (
     const [policy, binding] = objects as [JsonSchema, JsonSchema];
     const { name } = policy["metadata"] as { name: string };
     const { validationActions } = binding["spec"] as { validationActions: string[] };
-    const say = validationActions.includes("Deny") ? error : warning;
-    const there = found.get(name);
+    const makeFinding = validationActions.includes("Deny") ? error : warning;
+    const installed = found.get(name);
     const bound = bindings.get(name);
-    if (there === undefined) return [say(`the policy ${name} is not installed`, restore)];
+    if (installed === undefined) return [makeFinding(`the policy ${name} is not installed`, restore)];
     if (bound === undefined)
-      return [say(`the policy ${name} is not enforced: its binding is missing`, restore)];
+      return [makeFinding(`the policy ${name} is not enforced: its binding is missing`, restore)];
     if (!covers(bound, binding["spec"]) || isNarrowed(bound))
-      return [say(`the policy ${name} is not fully enforced: its binding was changed`, restore)];
+      return [makeFinding(`the policy ${name} is not fully enforced: its binding was changed`, restore)];
     // The pod policy contains the agent's image repository, so it can be compared only if that is known.
     const comparable = agentRepository !== undefined || !name.startsWith("pods.");
-    return comparable && !covers(there, policy["spec"])
+    return comparable && !covers(installed, policy["spec"])
       ? [warning(`the policy ${name} does not match this version`, restore)]
       : [];
   });
 
 /** Reports permissions that the controller lacks, and FencedResources in namespaces that it does not watch. */
-export const judgeRights = (
+export const checkPermissions = (
   missing: readonly Permission[],
   unserved: readonly string[],
   { namespace, restore, served }: Installation,
@@ -153,7 +153,7 @@ export const judgeRights = (
     ? []
     : [
         error(
-          `${namespace}/${systemAccount} may not ${missing.slice(0, 3).map(rightText).join(", ")}${missing.length > 3 ? `, and ${missing.length - 3} more` : ""}`,
+          `${namespace}/${systemAccount} may not ${missing.slice(0, 3).map(formatPermission).join(", ")}${missing.length > 3 ? `, and ${missing.length - 3} more` : ""}`,
           restore,
         ),
       ]),
@@ -176,7 +176,7 @@ export interface ReplicasFound {
   wanted?: number | undefined;
 }
 
-export const judgeReplicas = (
+export const checkReplicas = (
   { families, ready, wanted }: ReplicasFound,
   { namespace, restore }: Installation,
 ): CheckFinding[] => {
@@ -204,7 +204,7 @@ export const judgeReplicas = (
 };
 
 /** Certificates are normally renewed long before their remaining lifetime falls to this. */
-const renewedSeconds = 7 * 86_400;
+const minCertificateSeconds = 7 * 86_400;
 
 /** PEM-encoded certificates. A field is empty if it is missing from the Secret. */
 export interface ServingCertificate {
@@ -220,7 +220,7 @@ const isTrusted = (chain: string, bundle: string): boolean => {
 };
 
 /** Whether every labeled pod is sent to the webhook. Either failure policy is valid: the pod policy fails closed. */
-const isAsked = ({ webhooks = [] }: WebhookConfiguration, namespace: string): boolean => {
+const coversLabeledPods = ({ webhooks = [] }: WebhookConfiguration, namespace: string): boolean => {
   const { webhooks: wanted } = injectionWebhook({ systemNamespace: namespace, service: "fenceline" }) as {
     webhooks: JsonSchema[];
   };
@@ -236,7 +236,7 @@ const isAsked = ({ webhooks = [] }: WebhookConfiguration, namespace: string): bo
   });
 };
 
-export const judgeWebhook = (
+export const checkWebhook = (
   configuration: WebhookConfiguration | undefined,
   { chain, authorities }: ServingCertificate,
   now: WallTime,
@@ -246,7 +246,7 @@ export const judgeWebhook = (
     return [
       error(`the webhook ${webhookName} is not installed: pods labeled for injection are rejected`, restore),
     ];
-  if (!isAsked(configuration, namespace))
+  if (!coversLabeledPods(configuration, namespace))
     return [
       error(
         `the webhook ${webhookName} was changed: pods labeled for injection may start without a token`,
@@ -257,12 +257,14 @@ export const judgeWebhook = (
   const certificate = readCertificate(chain);
   if (certificate === undefined) return [error("there is no certificate in Secret fenceline-tls", restart)];
   if (certificate.until < now)
-    return [error(`the certificate expired ${span(secondsBetween(certificate.until, now))} ago`, restart)];
+    return [
+      error(`the certificate expired ${formatSeconds(secondsBetween(certificate.until, now))} ago`, restart),
+    ];
   const left = secondsBetween(now, certificate.until);
-  if (left < renewedSeconds)
+  if (left < minCertificateSeconds)
     return [
       warning(
-        `the certificate expires in ${span(left)} and was not renewed`,
+        `the certificate expires in ${formatSeconds(left)} and was not renewed`,
         `kubectl logs -n ${namespace} -l app.kubernetes.io/name=fenceline --tail=-1 | grep -i certificate`,
       ),
     ];
@@ -285,7 +287,7 @@ export const judgeWebhook = (
  * @param refusal The API server's error for the dry-run pod, if any.
  * @throws if the rejection is unrelated to Fenceline, such as by another admission policy.
  */
-export const judgeTrialPod = (
+export const checkDryRunPod = (
   namespace: string,
   refusal: string | undefined,
   { restore }: Installation,
@@ -315,20 +317,20 @@ export const judgeTrialPod = (
           : "set openshift: true in the chart: docs/getting-started/installation.md",
       ),
     ];
-  throw new CannotLook(`the dry-run pod was rejected in ${namespace}: ${refusal}`);
+  throw new InconclusiveCheckError(`the dry-run pod was rejected in ${namespace}: ${refusal}`);
 };
 
 /**
  * @param may Whether the account can acquire each resource in its namespace, by name. If there are none, one entry
  * covers any resource.
  */
-export const judgeWorker = (
+export const checkWorker = (
   account: string,
-  isThere: boolean,
+  exists: boolean,
   may: ReadonlyMap<string, boolean>,
 ): CheckFinding[] => {
   const [namespace = "", name = ""] = account.split("/");
-  if (!isThere)
+  if (!exists)
     return [
       error(
         `there is no service account ${account}`,

@@ -1,11 +1,11 @@
 /** Permissions that the controller needs. A test keeps them equal to deploy/rbac/controller.yaml. */
-import { authorityMap, webhookName } from "../../api/injection.ts";
+import { caConfigMapName, webhookName } from "../../api/injection.ts";
 import { group, leaderLease } from "../../api/names.ts";
 import type { Permission } from "./cluster.ts";
 
 type PermissionRule = [group: string, resources: string[], verbs: string[], name?: string];
 
-const rightsOf = (rules: readonly PermissionRule[]): Permission[] =>
+const expandRules = (rules: readonly PermissionRule[]): Permission[] =>
   rules.flatMap(([group, resources, verbs, name]) =>
     resources.flatMap((resource) => verbs.map((verb) => ({ group, resource, verb, name }))),
   );
@@ -13,7 +13,7 @@ const rightsOf = (rules: readonly PermissionRule[]): Permission[] =>
 const registration = "admissionregistration.k8s.io";
 
 /** Required cluster-wide, regardless of the watched namespaces. */
-export const clusterRights = rightsOf([
+export const clusterPermissions = expandRules([
   [group, ["fencedsequences"], ["get", "list", "watch", "create"]],
   [group, ["fencedsequences/status"], ["update"]],
   ["authentication.k8s.io", ["tokenreviews"], ["create"]],
@@ -24,7 +24,7 @@ export const clusterRights = rightsOf([
 ]);
 
 /** Required in each watched namespace. */
-export const servedRights = rightsOf([
+export const watchedNamespacePermissions = expandRules([
   ["coordination.k8s.io", ["leases"], ["get", "list", "watch", "create", "update"]],
   [group, ["fencedresources", "fencedtasks"], ["get", "list", "watch", "patch"]],
   [group, ["fencedresources/status", "fencedtasks/status"], ["update", "patch"]],
@@ -32,12 +32,12 @@ export const servedRights = rightsOf([
   ["", ["limitranges"], ["list", "watch"]],
   ["", ["pods"], ["get", "list", "watch"]],
   ["batch", ["jobs"], ["get", "list", "watch", "create", "patch", "delete"]],
-  ["", ["configmaps"], ["get", "list", "watch", "patch"], authorityMap],
+  ["", ["configmaps"], ["get", "list", "watch", "patch"], caConfigMapName],
   ["", ["configmaps"], ["create"]],
 ]);
 
 /** Required in the installation's namespace. */
-export const systemRights = rightsOf([
+export const systemPermissions = expandRules([
   ["", ["secrets"], ["get", "update"], "fenceline-tls"],
   ["", ["secrets"], ["create"]],
   ["coordination.k8s.io", ["leases"], ["get", "update"], leaderLease],
@@ -45,7 +45,7 @@ export const systemRights = rightsOf([
 ]);
 
 /** Required to install the chart. */
-export const installerRights = rightsOf([
+export const installerPermissions = expandRules([
   ["apiextensions.k8s.io", ["customresourcedefinitions"], ["create"]],
   [
     registration,

@@ -3,22 +3,22 @@ import { parseFencedResource } from "../../api/fenced-resource.ts";
 import { parseFencedSequence } from "../../api/fenced-sequence.ts";
 import { parseFencedTask } from "../../api/fenced-task.ts";
 import { leaseName, resourceLabel, sequenceName } from "../../api/names.ts";
-import { timeOf } from "../output/show.ts";
+import { parseTimestamp } from "../output/show.ts";
 import type { WrittenLease } from "./cluster.ts";
 import {
-  judgeBoundaries,
-  judgeClocks,
-  judgeEffects,
-  judgeLeases,
-  judgeLogins,
-  judgeRefusals,
-  judgeSequences,
-  judgeSpecs,
-  judgeTasks,
-  judgeWaiters,
+  checkBoundaries,
+  checkClocks,
+  checkEffects,
+  checkLeases,
+  checkDatabaseRoles,
+  checkStaleWrites,
+  checkSequences,
+  checkSpecs,
+  checkTasks,
+  checkWaiters,
 } from "./resources.ts";
 
-const now = timeOf("2026-12-01T00:10:00Z");
+const now = parseTimestamp("2026-12-01T00:10:00Z");
 if (now === undefined) throw new Error("no time");
 
 const condition = (type: string, status: string, reason: string, message = "do this") => ({
@@ -65,7 +65,7 @@ it.each<[string, ReturnType<typeof resource>, string[]]>([
     [],
   ],
 ])("checks the readiness of a resource that is %s", (_, one, said) => {
-  expect(findings(judgeSpecs([one], now))).toEqual(said.map((text) => expect.stringContaining(text)));
+  expect(findings(checkSpecs([one], now))).toEqual(said.map((text) => expect.stringContaining(text)));
 });
 
 const stuck = (reason: string, message: string) =>
@@ -80,10 +80,10 @@ it("reports a blocked resource only under the check whose code is in its conditi
   );
   const all = [lease, tokens, boundary];
   const look = "fenceline describe shop/orders";
-  expect(judgeSpecs(all, now)).toEqual([]);
-  expect(findings(judgeLeases(all, [], now))).toEqual([`error: shop/orders: delete it > ${look}`]);
-  expect(findings(judgeSequences(all, []))).toEqual([`error: shop/orders: set the floor > ${look}`]);
-  expect(findings(judgeBoundaries(all))).toEqual([
+  expect(checkSpecs(all, now)).toEqual([]);
+  expect(findings(checkLeases(all, [], now))).toEqual([`error: shop/orders: delete it > ${look}`]);
+  expect(findings(checkSequences(all, []))).toEqual([`error: shop/orders: set the floor > ${look}`]);
+  expect(findings(checkBoundaries(all))).toEqual([
     "error: shop/orders: may not read my.db > kubectl a; kubectl b",
   ]);
 });
@@ -91,23 +91,23 @@ it("reports a blocked resource only under the check whose code is in its conditi
 it("accepts a resource without a boundary but warns about an open boundary", () => {
   const guarded = (reason: string, message: string) =>
     resource({ conditions: [ready, condition("BoundaryGuarded", "False", reason, message)] });
-  expect(judgeBoundaries([guarded("NoBoundary", "name one")])).toEqual([]);
-  expect(findings(judgeBoundaries([guarded("BoundaryOpen", "[FL018] no trigger")]))).toEqual([
+  expect(checkBoundaries([guarded("NoBoundary", "name one")])).toEqual([]);
+  expect(findings(checkBoundaries([guarded("BoundaryOpen", "[FL018] no trigger")]))).toEqual([
     "warning: shop/orders: no trigger > fenceline guard verify --resource shop/orders",
   ]);
 });
 
 it("warns about an effect with an unknown outcome", () => {
   const unknown = condition("NeedsReconciliation", "True", "EffectUnknown", "[FL014] look");
-  expect(judgeEffects([resource({ conditions: [ready] })])).toEqual([]);
-  expect(findings(judgeEffects([resource({ conditions: [ready, unknown] })]))).toEqual([
+  expect(checkEffects([resource({ conditions: [ready] })])).toEqual([]);
+  expect(findings(checkEffects([resource({ conditions: [ready, unknown] })]))).toEqual([
     "warning: shop/orders: look > fenceline effects list shop/orders",
   ]);
 });
 
 it("reports a rejected stale write for 15 minutes", () => {
   const refused = (refusedStaleTime: string) =>
-    judgeRefusals([resource({ boundary: { refusedStaleTime } })], now);
+    checkStaleWrites([resource({ boundary: { refusedStaleTime } })], now);
   expect(findings(refused("2026-12-01T00:05:00Z"))).toEqual([
     "warning: shop/orders: a stale write from a previous holder was rejected 5m ago > fenceline history shop/orders",
   ]);
@@ -137,7 +137,7 @@ it.each<[string, number, WrittenLease, boolean]>([
   ["held", 2, lease({ ...held, renewTime: "2026-12-01T00:09:59.000000Z" }), false],
   ["idle", 0, lease({ renewTime: "2026-12-01T00:05:00.000000Z" }), false],
 ])("checks for stalled grants when a resource is %s with %i waiters", (_, waiters, one, isWrong) => {
-  const found = judgeWaiters([resource({ conditions: [ready], waiters })], [one], now);
+  const found = checkWaiters([resource({ conditions: [ready], waiters })], [one], now);
   expect(found).toHaveLength(isWrong ? 1 : 0);
 });
 
@@ -171,7 +171,7 @@ it.each<[string, WrittenLease, string[]]>([
     ["error: shop/orders: its Lease lacks the label fenceline.dev/resource"],
   ],
 ])("checks a Lease written %s", (_, one, said) => {
-  const found = findings(judgeLeases([resource({})], [one], now));
+  const found = findings(checkLeases([resource({})], [one], now));
   expect(found).toEqual(said.map((text) => expect.stringContaining(text)));
   for (const each of found) expect(each).toMatch(/ > kubectl delete lease fenceline-orders -n shop$/);
 });
@@ -184,10 +184,10 @@ it("reports a sequence that is missing after the first grant or was restored fro
       spec: { resource: "shop/orders" },
       status: { base: "0", ceiling: "64", uid, issuer: "a" },
     });
-  expect(judgeSequences([resource({})], [])).toEqual([]);
-  expect(judgeSequences([granted], [sequence("u")])).toEqual([]);
-  expect(judgeSequences([granted], [sequence("before")])).toMatchObject([{ result: "warning" }]);
-  expect(judgeSequences([granted], [])).toMatchObject([
+  expect(checkSequences([resource({})], [])).toEqual([]);
+  expect(checkSequences([granted], [sequence("u")])).toEqual([]);
+  expect(checkSequences([granted], [sequence("before")])).toMatchObject([{ result: "warning" }]);
+  expect(checkSequences([granted], [])).toMatchObject([
     { result: "error", hint: expect.stringContaining('{"tokens":{"floor":"64"}}') },
   ]);
 });
@@ -212,7 +212,7 @@ it.each([
       conditions: one === undefined ? [] : [one],
     },
   });
-  expect(findings(judgeTasks([task]))).toEqual(
+  expect(findings(checkTasks([task]))).toEqual(
     isWrong ? ["warning: task shop/import: do this > fenceline tasks show shop/import"] : [],
   );
 });
@@ -227,11 +227,11 @@ it("warns about clocks that are skewed from the API server's", () => {
     lease({ renewTime: "2026-12-01T00:08:00.000000Z" }, renewed),
     lease({ renewTime: "2026-12-01T00:00:00.000000Z" }, { ...renewed, labels: {} }),
   ];
-  expect(judgeClocks(leases, -1).map(({ message }) => message)).toEqual([
+  expect(checkClocks(leases, -1).map(({ message }) => message)).toEqual([
     "the clock of node ahead is 60m ahead of the API server's",
     "the clock of a coordinator is 60s behind the API server's",
   ]);
-  expect(judgeClocks([], 3600).map(({ message }) => message)).toEqual([
+  expect(checkClocks([], 3600).map(({ message }) => message)).toEqual([
     "the clock of this machine is 60m ahead of the API server's",
   ]);
 });
@@ -257,7 +257,9 @@ it.each<[string[], string[], string[]]>([
 ])(
   "compares database roles that can write (%j) with those that can present a token (%j)",
   (writers, workers, said) => {
-    const found = judgeLogins([{ resource: "shop/orders", relation: "public.orders", writers, workers }]);
+    const found = checkDatabaseRoles([
+      { resource: "shop/orders", relation: "public.orders", writers, workers },
+    ]);
     expect(findings(found)).toEqual(said.map((text) => expect.stringContaining(text)));
   },
 );

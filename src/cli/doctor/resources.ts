@@ -17,18 +17,18 @@ import { higher, noToken, parseToken } from "../../core/token.ts";
 import { keyOf } from "../../kube/leases.ts";
 import { inPsql } from "../../postgres/sql.ts";
 import { grantTable, grantWorker, type TableLogins } from "../../postgres/statements/logins.ts";
-import { resourceView, secondsBetween, timeOf } from "../output/show.ts";
-import { span } from "../output/text.ts";
+import { resourceView, secondsBetween, parseTimestamp } from "../output/show.ts";
+import { formatSeconds } from "../output/text.ts";
 import { nodeNamespace, type WrittenLease } from "./cluster.ts";
 import { error, type CheckFinding, warning } from "./finding.ts";
 
 /** Transient states shorter than this are not reported. */
-const patienceSeconds = 30;
+const graceSeconds = 30;
 
-const lookAtPods = "kubectl get pods -A -l app.kubernetes.io/name=fenceline";
+const listPodsCommand = "kubectl get pods -A -l app.kubernetes.io/name=fenceline";
 
 const ageOf = (text: string | undefined, now: WallTime): number => {
-  const time = timeOf(text);
+  const time = parseTimestamp(text);
   return time === undefined ? 0 : secondsBetween(time, now);
 };
 
@@ -49,20 +49,20 @@ const notReady = (code: CheckCode, resource: FencedResource): CheckFinding[] => 
     conditionOf(resource, "BoundaryGuarded")?.reason === "BoundaryNotInstalled"
       ? findDefinition(resource.spec.boundary.type)?.installCommand(key, resource.spec.boundary)
       : undefined;
-  const [, said = message, command = install ?? `fenceline describe ${key}`] =
+  const [, reported = message, command = install ?? `fenceline describe ${key}`] =
     /^(.*)\. [^:]*: ((?:kubectl|psql) .*)$/.exec(message) ?? [];
-  return [error(`${key}: ${said}`, command, key)];
+  return [error(`${key}: ${reported}`, command, key)];
 };
 
-export const judgeSpecs = (resources: readonly FencedResource[], now: WallTime): CheckFinding[] =>
+export const checkSpecs = (resources: readonly FencedResource[], now: WallTime): CheckFinding[] =>
   resources.flatMap((resource): CheckFinding[] => {
     const { metadata, spec } = resource;
     const key = keyOf(metadata);
     const ready = conditionOf(resource, "Ready");
     if (ready === undefined)
-      return ageOf(metadata.creationTimestamp, now) < patienceSeconds
+      return ageOf(metadata.creationTimestamp, now) < graceSeconds
         ? []
-        : [error(`${key}: no controller has reconciled it yet`, lookAtPods, key)];
+        : [error(`${key}: no controller has reconciled it yet`, listPodsCommand, key)];
     if (spec.suspend && ready.reason === "Suspended")
       return [
         warning(
@@ -74,7 +74,7 @@ export const judgeSpecs = (resources: readonly FencedResource[], now: WallTime):
     return notReady("FL010", resource);
   });
 
-export const judgeBoundaries = (resources: readonly FencedResource[]): CheckFinding[] =>
+export const checkBoundaries = (resources: readonly FencedResource[]): CheckFinding[] =>
   resources.flatMap((resource): CheckFinding[] => {
     const key = keyOf(resource.metadata);
     const guarded = conditionOf(resource, "BoundaryGuarded");
@@ -90,25 +90,25 @@ export const judgeBoundaries = (resources: readonly FencedResource[]): CheckFind
   });
 
 /** A stale holder is assumed to have stopped once the boundary has rejected no write for this long. */
-const refusedSeconds = 900;
+const staleWriteWindowSeconds = 900;
 
-export const judgeRefusals = (resources: readonly FencedResource[], now: WallTime): CheckFinding[] =>
+export const checkStaleWrites = (resources: readonly FencedResource[], now: WallTime): CheckFinding[] =>
   resources.flatMap(({ metadata, status }) => {
     const key = keyOf(metadata);
     const time = status?.boundary?.refusedStaleTime;
     const seconds = ageOf(time, now);
-    return time === undefined || seconds > refusedSeconds
+    return time === undefined || seconds > staleWriteWindowSeconds
       ? []
       : [
           warning(
-            `${key}: a stale write from a previous holder was rejected ${span(seconds)} ago`,
+            `${key}: a stale write from a previous holder was rejected ${formatSeconds(seconds)} ago`,
             `fenceline history ${key}`,
             key,
           ),
         ];
   });
 
-export const judgeEffects = (resources: readonly FencedResource[]): CheckFinding[] =>
+export const checkEffects = (resources: readonly FencedResource[]): CheckFinding[] =>
   resources.flatMap((resource) => {
     const key = keyOf(resource.metadata);
     const effects = conditionOf(resource, reconciliationCondition.type);
@@ -120,7 +120,7 @@ export const judgeEffects = (resources: readonly FencedResource[]): CheckFinding
 const leasesByName = (leases: readonly WrittenLease[]): Map<string, WrittenLease> =>
   new Map(leases.map((lease) => [`${lease.metadata.namespace}/${lease.metadata.name}`, lease]));
 
-export const judgeWaiters = (
+export const checkWaiters = (
   resources: readonly FencedResource[],
   leases: readonly WrittenLease[],
   now: WallTime,
@@ -131,14 +131,14 @@ export const judgeWaiters = (
     const lease = byName.get(`${metadata.namespace}/${leaseName(metadata.name)}`);
     const { state } = resourceView(resource, lease, now);
     if (state.waiters === 0 || !state.ready || (state.holder !== null && !state.expired)) return [];
-    const term = lease?.spec.leaseDurationSeconds ?? spec.lease.durationSeconds;
-    const free = ageOf(lease?.spec.renewTime ?? lease?.metadata.creationTimestamp, now) - term;
-    return free < spec.lease.lockDelaySeconds + patienceSeconds
+    const durationSeconds = lease?.spec.leaseDurationSeconds ?? spec.lease.durationSeconds;
+    const free = ageOf(lease?.spec.renewTime ?? lease?.metadata.creationTimestamp, now) - durationSeconds;
+    return free < spec.lease.lockDelaySeconds + graceSeconds
       ? []
       : [
           error(
-            `${state.resource}: not granted for ${span(free)} although it is free (waiters: ${state.waiters})`,
-            lookAtPods,
+            `${state.resource}: not granted for ${formatSeconds(free)} although it is free (waiters: ${state.waiters})`,
+            listPodsCommand,
             state.resource,
           ),
         ];
@@ -147,9 +147,10 @@ export const judgeWaiters = (
 
 /** Fenceline's field managers have this prefix. Any other manager of a protocol field bypassed the coordinator. */
 const isOurs = (manager: string): boolean => manager.startsWith("fenceline");
-const counts = (fields: object): boolean => /"f:spec"|"f:fenceline\.dev\//.test(JSON.stringify(fields));
+const touchesProtocolFields = (fields: object): boolean =>
+  /"f:spec"|"f:fenceline\.dev\//.test(JSON.stringify(fields));
 
-export const judgeLeases = (
+export const checkLeases = (
   resources: readonly FencedResource[],
   leases: readonly WrittenLease[],
   now: WallTime,
@@ -169,14 +170,14 @@ export const judgeLeases = (
           key,
         ),
       ];
-    const stranger = lease.metadata.managedFields.find(
-      ({ manager, fieldsV1 }) => !isOurs(manager) && counts(fieldsV1),
+    const foreignManager = lease.metadata.managedFields.find(
+      ({ manager, fieldsV1 }) => !isOurs(manager) && touchesProtocolFields(fieldsV1),
     );
-    return stranger === undefined
+    return foreignManager === undefined
       ? notReady("FL012", resource)
       : [
           warning(
-            `${key}: ${stranger.manager} changed its Lease ${span(ageOf(stranger.time, now))} ago: delete the Lease to have it recreated; its holder must then acquire it again`,
+            `${key}: ${foreignManager.manager} changed its Lease ${formatSeconds(ageOf(foreignManager.time, now))} ago: delete the Lease to have it recreated; its holder must then acquire it again`,
             remove,
             key,
           ),
@@ -184,7 +185,7 @@ export const judgeLeases = (
   });
 };
 
-export const judgeSequences = (
+export const checkSequences = (
   resources: readonly FencedResource[],
   sequences: readonly FencedSequence[],
 ): CheckFinding[] => {
@@ -211,14 +212,14 @@ export const judgeSequences = (
       : [
           warning(
             `${key}: its FencedSequence was restored from a backup: the controller will resume it above the highest known token`,
-            lookAtPods,
+            listPodsCommand,
             key,
           ),
         ];
   });
 };
 
-export const judgeTasks = (tasks: readonly FencedTask[]): CheckFinding[] =>
+export const checkTasks = (tasks: readonly FencedTask[]): CheckFinding[] =>
   tasks.flatMap(({ metadata, status }) => {
     const key = keyOf(metadata);
     const condition = status?.conditions?.find(
@@ -235,7 +236,7 @@ export const judgeTasks = (tasks: readonly FencedTask[]): CheckFinding[] =>
   });
 
 /** Every role that writes to a guarded table must be able to present a token. Table owners do not count as workers. */
-export const judgeLogins = (tables: readonly TableLogins[]): CheckFinding[] =>
+export const checkDatabaseRoles = (tables: readonly TableLogins[]): CheckFinding[] =>
   tables.flatMap(({ resource, relation, writers, workers }): CheckFinding[] => {
     if (writers.length === 0) {
       const [worker, ...others] = workers;
@@ -245,11 +246,11 @@ export const judgeLogins = (tables: readonly TableLogins[]): CheckFinding[] =>
           : inPsql(grantTable(relation, worker));
       return [warning(`${resource}: no worker may write to ${relation}`, hint, resource)];
     }
-    const say = writers.some((login) => workers.includes(login)) ? warning : error;
+    const makeFinding = writers.some((login) => workers.includes(login)) ? warning : error;
     return writers
       .filter((login) => !workers.includes(login))
       .map((login) =>
-        say(
+        makeFinding(
           `${resource}: ${login} may write to ${relation} but cannot present a token, so all its writes are rejected`,
           inPsql(grantWorker(login)),
           resource,
@@ -258,10 +259,10 @@ export const judgeLogins = (tables: readonly TableLogins[]): CheckFinding[] =>
   });
 
 /** Tolerated clock skew. It allows for the latency of the write that is used to measure it. */
-const skewSeconds = 10;
+const maxSkewSeconds = 10;
 
 /** @param machine Seconds by which the local clock is ahead of the API server's. */
-export const judgeClocks = (leases: readonly WrittenLease[], machine: number | undefined): CheckFinding[] => {
+export const checkClocks = (leases: readonly WrittenLease[], machine: number | undefined): CheckFinding[] => {
   const ahead = new Map<string, number>(machine === undefined ? [] : [["this machine", machine]]);
   for (const { metadata, spec } of leases) {
     const isNode = metadata.namespace === nodeNamespace;
@@ -269,18 +270,18 @@ export const judgeClocks = (leases: readonly WrittenLease[], machine: number | u
     const entry = metadata.managedFields.find(({ fieldsV1 }) =>
       JSON.stringify(fieldsV1).includes('"f:renewTime"'),
     );
-    const written = timeOf(entry?.time);
-    const said = timeOf(spec.renewTime);
-    if (written === undefined || said === undefined) continue;
+    const written = parseTimestamp(entry?.time);
+    const reported = parseTimestamp(spec.renewTime);
+    if (written === undefined || reported === undefined) continue;
     const who = isNode ? `node ${metadata.name}` : "a coordinator";
-    const seconds = secondsBetween(written, said);
+    const seconds = secondsBetween(written, reported);
     if (Math.abs(seconds) > Math.abs(ahead.get(who) ?? 0)) ahead.set(who, seconds);
   }
   return [...ahead]
-    .filter(([, seconds]) => Math.abs(seconds) > skewSeconds)
+    .filter(([, seconds]) => Math.abs(seconds) > maxSkewSeconds)
     .map(([who, seconds]) =>
       warning(
-        `the clock of ${who} is ${span(Math.abs(seconds))} ${seconds > 0 ? "ahead of" : "behind"} the API server's`,
+        `the clock of ${who} is ${formatSeconds(Math.abs(seconds))} ${seconds > 0 ? "ahead of" : "behind"} the API server's`,
         "synchronize the clock, for example with chronyc makestep; skew affects certificates and displayed times, but not fencing tokens",
       ),
     );

@@ -1,26 +1,26 @@
 /** Reads FencedResources together with their Leases and formats them for display. */
 import type { FencedResource } from "../../api/fenced-resource.ts";
-import type { StateAnswer } from "../../api/http.ts";
+import type { StateResponse } from "../../api/http.ts";
 import type { LeaseObject } from "../../api/lease.ts";
 import { leaseAnnotations, leaseName, resourceLabel } from "../../api/names.ts";
 import type { WallTime } from "../../core/time.ts";
 import { fencedResourceKind, leaseKind } from "../../kube/kinds.ts";
 import { readLease, type ResourceName } from "../../kube/leases.ts";
-import { stateOf } from "../../kube/state.ts";
+import { buildResourceState } from "../../kube/state.ts";
 import type { Kind, KubeClient, KubeObject } from "../../kube/types.ts";
 import { parseMicroTime } from "../../runtime/microtime.ts";
 import { CliError } from "../errors.ts";
-import { type Paint, printable, span } from "./text.ts";
+import { type Paint, printable, formatSeconds } from "./text.ts";
 
 /** A FencedResource, its Lease and the state derived from both. */
 export interface ResourceView {
   resource: FencedResource;
   lease: LeaseObject | undefined;
-  state: StateAnswer;
+  state: StateResponse;
 }
 
 /** Parses an RFC 3339 timestamp with or without microseconds. Returns undefined if it is missing or invalid. */
-export const timeOf = (text: string | null | undefined): WallTime | undefined =>
+export const parseTimestamp = (text: string | null | undefined): WallTime | undefined =>
   text === null || text === undefined
     ? undefined
     : parseMicroTime(text.replace(/(:\d\d)(Z|[+-]\d\d:\d\d)$/, "$1.000000$2"));
@@ -39,8 +39,8 @@ export const resourceView = (
 ): ResourceView => {
   const { metadata, status } = resource;
   const fenced = lease === undefined ? undefined : readLease(lease, metadata);
-  const fresh = stateOf(resource, fenced, { expired: false, waiters: status?.waiters ?? 0 });
-  const expiry = timeOf(fresh.leaseExpiry);
+  const fresh = buildResourceState(resource, fenced, { expired: false, waiters: status?.waiters ?? 0 });
+  const expiry = parseTimestamp(fresh.leaseExpiry);
   const seenExpired =
     status?.holder?.identity === fresh.holder && status.holder.display.endsWith("(expired)");
   const expired = fresh.holder !== null && (seenExpired || (expiry !== undefined && expiry < now));
@@ -100,15 +100,15 @@ export const readOne = async (
 };
 
 /** The value of the HOLDER column. */
-export const holderText = ({ holder, holderLabel, holderPod, expired }: StateAnswer): string =>
+export const holderText = ({ holder, holderLabel, holderPod, expired }: StateResponse): string =>
   holder === null ? "" : `${holderLabel ?? holderPod ?? holder}${expired ? " (expired)" : ""}`;
 
 /** Formats a timestamp as `5s ago` or `in 5s`. Empty if it is missing or invalid. */
 export const ago = (text: string | null | undefined, now: WallTime): string => {
-  const time = timeOf(text);
+  const time = parseTimestamp(text);
   if (time === undefined) return "";
   const seconds = secondsBetween(time, now);
-  return seconds < 0 ? `in ${span(-seconds)}` : `${span(seconds)} ago`;
+  return seconds < 0 ? `in ${formatSeconds(-seconds)}` : `${formatSeconds(seconds)} ago`;
 };
 
 /** Describes when the lease expires or the resource becomes available. */
@@ -130,7 +130,7 @@ export interface TableOptions {
   now: WallTime;
 }
 
-export const heads = ({ namespaces, wide }: TableOptions): string[] => [
+export const tableHeadings = ({ namespaces, wide }: TableOptions): string[] => [
   ...(namespaces ? ["NAMESPACE"] : []),
   "NAME",
   "HOLDER",
@@ -147,7 +147,7 @@ export const cells = (
   { namespaces, wide, paint, now }: TableOptions,
 ): string[] => {
   const { metadata, status } = resource;
-  const created = timeOf(metadata.creationTimestamp);
+  const created = parseTimestamp(metadata.creationTimestamp);
   const ready = status?.conditions?.find(({ type }) => type === "Ready")?.status ?? "";
   const holder = printable(holderText(state));
   return [
@@ -157,7 +157,7 @@ export const cells = (
     state.highestToken === "0" ? "" : state.highestToken,
     state.guarantee,
     ready === "False" ? paint("red", ready) : printable(ready),
-    created === undefined ? "" : span(secondsBetween(created, now)),
+    created === undefined ? "" : formatSeconds(secondsBetween(created, now)),
     ...(wide
       ? [printable(status?.boundary?.grantedMark ?? ""), String(state.waiters), state.store, state.boundary]
       : []),

@@ -63,7 +63,7 @@ export const columns = (rows: readonly (readonly string[])[], indent = "", width
 };
 
 /** Formats a duration as kubectl does, with at most two units. */
-export const span = (seconds: number): string => {
+export const formatSeconds = (seconds: number): string => {
   const whole = Math.max(0, Math.floor(seconds));
   const [minutes, hours, days] = [60, 3600, 86_400].map((unit) => Math.floor(whole / unit)) as [
     number,

@@ -1,7 +1,7 @@
 /** Reconcile step 3, second half: applies the boundary plan one action at a time. */
-import type { BoundaryAccess, BoundaryTrouble, ReadyBoundary } from "../../boundary/access.ts";
+import type { BoundaryAccess, BoundaryFailure, ReadyBoundary } from "../../boundary/access.ts";
 import { type Advance, type Boundary, unissued } from "../../boundary/port.ts";
-import { type HolderId, validCredit } from "../../core/lease.ts";
+import { type HolderId, validTokenRange } from "../../core/lease.ts";
 import type { ResourceSpec } from "../../core/resource.ts";
 import { elapsed } from "../../core/time.ts";
 import { higher, noToken, type Token } from "../../core/token.ts";
@@ -12,19 +12,19 @@ import {
   freshMarkTarget,
   type MarkTarget,
   markTarget,
-  nobody,
+  noHolder,
   planBoundary,
   rebindLease,
 } from "./boundary-plan.ts";
 import type { Findings } from "./conditions.ts";
-import { type BoundarySeen, mismatch } from "./boundary-read.ts";
+import { type BoundarySnapshot, mismatch } from "./boundary-read.ts";
 import type { ReconcileContext } from "./context.ts";
 import type { PendingEvent } from "./events.ts";
 import { observeLease } from "./lease.ts";
 import type { SequenceResult } from "./sequence-apply.ts";
 
 /** Maximum tries while the Lease is changing concurrently. */
-const rounds = 4;
+const maxRounds = 4;
 
 const reserveAbove = async (
   store: SequenceStore,
@@ -38,7 +38,7 @@ const reserveAbove = async (
   return reserved;
 };
 
-const troubleOf = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble => {
+const describeAdvanceFailure = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryFailure => {
   switch (advance.outcome) {
     case "closed":
       return {
@@ -71,7 +71,7 @@ const raiseMark = async (
 ): Promise<Advance> => {
   if (token === noToken) return { outcome: "ok" };
   const advanced = await boundary.advance(token, holder, signal);
-  return advanced.outcome === "refused" && advanced.mark === token && holder === nobody
+  return advanced.outcome === "refused" && advanced.mark === token && holder === noHolder
     ? { outcome: "ok" }
     : advanced;
 };
@@ -79,7 +79,7 @@ const raiseMark = async (
 interface Applied {
   lease: FencedLease;
   mark: Token;
-  trouble?: BoundaryTrouble | undefined;
+  trouble?: BoundaryFailure | undefined;
 }
 
 /** Binds the Lease to a new boundary, or to none. Throws if the reconcile must be retried. */
@@ -94,7 +94,7 @@ const bind = async (
   /** The boundary has the Lease's token for another attempt, so the holder needs a new token. */
   let taken = false;
   let trouble: Applied["trouble"];
-  for (let round = 0; round < rounds; round += 1) {
+  for (let round = 0; round < maxRounds; round += 1) {
     // Read the Lease only after the target is guarded; the mark is raised to this version. [R]
     const read = access.kind === "none" && round === 0 ? seen : await leases.get(resource, signal);
     if (read === undefined) throw new Error(`the Lease of ${keyOf(resource)} was deleted`);
@@ -112,7 +112,7 @@ const bind = async (
         taken = true;
       }
       if (advanced.outcome !== "ok") {
-        trouble = troubleOf(advanced);
+        trouble = describeAdvanceFailure(advanced);
         if (advanced.outcome === "refused") continue;
         return { lease: read, trouble, mark: above };
       }
@@ -130,13 +130,13 @@ const bind = async (
 };
 
 /** The boundary has just reported that it is closed, so a failed reopen is not reported as unreachable. */
-const unopened = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryTrouble =>
+const describeReopenFailure = (advance: Exclude<Advance, { outcome: "ok" }>): BoundaryFailure =>
   advance.outcome === "unknown"
     ? {
         reason: "BoundaryClosed",
         message: `the boundary is closed and cannot be reopened: ${advance.message}`,
       }
-    : troubleOf(advance);
+    : describeAdvanceFailure(advance);
 
 /**
  * Reopens a closed boundary at the Lease's token, read after the closing id was observed. [R] Throws if the reconcile
@@ -151,7 +151,7 @@ const reopen = async (
 ): Promise<Applied> => {
   let lease = await leases.get(resource, signal);
   if (lease === undefined) throw new Error(`the Lease of ${keyOf(resource)} was deleted`);
-  if (validCredit(lease.view) === undefined) {
+  if (validTokenRange(lease.view) === undefined) {
     const block = await reserveAbove(store, resource, mark, signal);
     const { token } = freshMarkTarget(lease.view, block);
     const change = rebindLease(
@@ -167,12 +167,12 @@ const reopen = async (
       );
     lease = written.object;
   }
-  const token = validCredit(lease.view)?.token ?? noToken;
+  const token = validTokenRange(lease.view)?.token ?? noToken;
   const holder: HolderId | undefined = lease.view.holder;
   const opened = await boundary.reopen(token, holder, closing, signal);
   return opened.outcome === "ok"
     ? { lease, mark: higher(mark, token) }
-    : { lease, mark, trouble: unopened(opened) };
+    : { lease, mark, trouble: describeReopenFailure(opened) };
 };
 
 export interface BoundaryResult {
@@ -183,11 +183,11 @@ export interface BoundaryResult {
 }
 
 /** The longest plan is reopen, bind and advance, followed by a final check. */
-const steps = 4;
+const maxSteps = 4;
 
 const applyPlan = async (
   context: ReconcileContext,
-  { access, check }: BoundarySeen,
+  { access, check }: BoundarySnapshot,
   sequence: SequenceResult,
 ): Promise<BoundaryResult> => {
   const { deps, resource, memory, signal } = context;
@@ -195,7 +195,7 @@ const applyPlan = async (
   const events: PendingEvent[] = [];
   let { lease } = sequence;
   let seen = check;
-  const isInOrder = sequence.trouble === undefined;
+  const isHealthy = sequence.trouble === undefined;
   const unchangedMs =
     memory.unchangedSince === undefined ? 0 : elapsed(memory.unchangedSince.since, deps.clock.mono());
   const markNow = () => (seen?.kind === "marks" ? seen.granted : memory.checked?.mark);
@@ -210,11 +210,11 @@ const applyPlan = async (
     ({ lease } = applied);
     if (seen?.kind === "marks") seen = { ...seen, granted: applied.mark, closing: undefined };
   };
-  for (let step = 0; step < steps; step += 1) {
+  for (let step = 0; step < maxSteps; step += 1) {
     const next = planBoundary({
       access,
       check: seen,
-      lease: isInOrder ? lease?.view : undefined,
+      lease: isHealthy ? lease?.view : undefined,
       boundTo: lease?.view.boundary,
       unchangedMs,
     });
@@ -259,7 +259,7 @@ const applyPlan = async (
     }
     deps.metrics.boundaryMarkRegressionsTotal.inc();
     const advanced = await raiseMark(access.boundary, next.to, signal);
-    if (advanced.outcome !== "ok") return ended(troubleOf(advanced));
+    if (advanced.outcome !== "ok") return ended(describeAdvanceFailure(advanced));
     events.push({
       reason: "BoundaryAdvanced",
       note: `the boundary's high-water mark had regressed to token ${mark} and was raised to ${next.to.token} again`,
@@ -269,14 +269,14 @@ const applyPlan = async (
   throw new Error(`the boundary of ${keyOf(resource)} keeps changing`);
 };
 
-const refusedEvent = (stale: bigint, mark: Token | undefined): PendingEvent => ({
+const rejectionEvent = (stale: bigint, mark: Token | undefined): PendingEvent => ({
   reason: "StaleWriteRejected",
   note: `the boundary rejected ${stale} ${stale === 1n ? "write" : "writes"} with a stale token; it accepts only ${mark === undefined ? "the current holder's token" : `token ${mark}`}`,
 });
 
 export const reconcileBoundary = async (
   context: ReconcileContext,
-  seen: BoundarySeen,
+  seen: BoundarySnapshot,
   sequence: SequenceResult,
 ): Promise<BoundaryResult> => {
   const { deps, object, memory } = context;
@@ -291,6 +291,6 @@ export const reconcileBoundary = async (
       reason: findings.reason,
       note: `${findings.message}; no tokens are granted until it is reachable`,
     });
-  if (seen.refusedStale > 0n) events.push(refusedEvent(seen.refusedStale, mark));
+  if (seen.refusedStale > 0n) events.push(rejectionEvent(seen.refusedStale, mark));
   return { ...result, events };
 };

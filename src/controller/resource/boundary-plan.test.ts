@@ -96,8 +96,8 @@ describe("the target of a boundary advance", () => {
     ["held, mark above: needs a new token range", lease(), 42, undefined],
     ["free", lease({ holder: undefined }), 40, { token: 41n, holder: "nobody/0" }],
     ["invalid token range: needs a new one", copied, 0, undefined],
-  ])("%s", (_, view, mark, told) => {
-    expect(markTarget(view, t(mark))).toEqual(told);
+  ])("%s", (_, view, mark, expected) => {
+    expect(markTarget(view, t(mark))).toEqual(expected);
   });
 
   const block = { base: t(64), ceiling: t(128) };

@@ -20,16 +20,22 @@
  * To reopen: observe the closing id, and only then read the Lease [R]. Write a new token range first if one is needed.
  * Then reopen at that version's (token, holder), provided that the closing id is unchanged.
  */
-import type { BoundaryAccess, BoundaryTrouble } from "../../boundary/access.ts";
-import type { Refusals } from "../../boundary/port.ts";
-import { drained, type HolderId, type LeaseChange, type LeaseView, validCredit } from "../../core/lease.ts";
+import type { BoundaryAccess, BoundaryFailure } from "../../boundary/access.ts";
+import type { RejectionCounts } from "../../boundary/port.ts";
+import {
+  drained,
+  type HolderId,
+  type LeaseChange,
+  type LeaseView,
+  validTokenRange,
+} from "../../core/lease.ts";
 import type { WallTime } from "../../core/time.ts";
 import { noToken, type Token } from "../../core/token.ts";
 
 /** The result of checking the boundary. */
 export type BoundaryCheck =
-  | { kind: "marks"; granted: Token; refused: Refusals; closing: string | undefined }
-  | ({ kind: "trouble" } & BoundaryTrouble);
+  | { kind: "marks"; granted: Token; refused: RejectionCounts; closing: string | undefined }
+  | ({ kind: "trouble" } & BoundaryFailure);
 
 export interface BoundaryInput {
   access: BoundaryAccess;
@@ -46,7 +52,7 @@ export interface BoundaryInput {
 export type BoundaryPlan =
   | { kind: "none" }
   | { kind: "guarded" }
-  | ({ kind: "stuck" } & BoundaryTrouble)
+  | ({ kind: "stuck" } & BoundaryFailure)
   | { kind: "bind" }
   | { kind: "reopen"; closing: string }
   | { kind: "advance"; to: MarkTarget };
@@ -77,7 +83,7 @@ export const planBoundary = ({ access, check, lease, boundTo, unchangedMs }: Bou
 };
 
 /** Placeholder holder for the high-water mark of a free Lease. No attempt has this id. */
-export const nobody: HolderId = "nobody/0";
+export const noHolder: HolderId = "nobody/0";
 
 /** The high-water mark that corresponds to one version of the Lease. */
 export interface MarkTarget {
@@ -87,16 +93,16 @@ export interface MarkTarget {
 
 /** The Lease's (token, holder), or undefined if a new token range above `mark` is needed. */
 export const markTarget = (view: LeaseView, mark: Token): MarkTarget | undefined => {
-  const credit = validCredit(view);
+  const credit = validTokenRange(view);
   return credit === undefined || mark > credit.token
     ? undefined
-    : { token: credit.token, holder: view.holder ?? nobody };
+    : { token: credit.token, holder: view.holder ?? noHolder };
 };
 
 /** The (token, holder) after reserving a block. Uses the block's first token only if the Lease has a holder. */
 export const freshMarkTarget = (view: LeaseView, block: { base: Token; ceiling: Token }): MarkTarget =>
   view.holder === undefined || block.ceiling === block.base
-    ? { token: block.base, holder: view.holder ?? nobody }
+    ? { token: block.base, holder: view.holder ?? noHolder }
     : { token: (block.base + 1n) as Token, holder: view.holder };
 
 /** Sets the boundary hash and, if one was reserved, a new token range. The holder is unchanged. */
@@ -115,7 +121,7 @@ export const rebindLease = (
 const advanceBoundMs = 15_000;
 
 /** Whether the high-water mark of an OnGrant boundary has fallen behind the Lease's token. */
-export const isBehind = (view: LeaseView, mark: Token, stoodMs: number): boolean => {
-  const token = validCredit(view)?.token ?? noToken;
-  return mark < token && stoodMs >= advanceBoundMs;
+export const isBehind = (view: LeaseView, mark: Token, tokenAgeMs: number): boolean => {
+  const token = validTokenRange(view)?.token ?? noToken;
+  return mark < token && tokenAgeMs >= advanceBoundMs;
 };

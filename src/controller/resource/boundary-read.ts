@@ -1,15 +1,15 @@
 /** Reconcile step 3, first half: reads the boundary's current state. */
 import { sequenceName } from "../../api/names.ts";
-import type { BoundaryAccess, BoundaryTrouble, ReadyBoundary } from "../../boundary/access.ts";
-import type { Refusals } from "../../boundary/port.ts";
+import type { BoundaryAccess, BoundaryFailure, ReadyBoundary } from "../../boundary/access.ts";
+import type { RejectionCounts } from "../../boundary/port.ts";
 import { findDefinition } from "../../boundary/registry.ts";
 import { elapsed } from "../../core/time.ts";
 import type { Token } from "../../core/token.ts";
 import { type FencedLease, keyOf } from "../../kube/leases.ts";
 import type { BoundaryCheck } from "./boundary-plan.ts";
-import { checkMs, type ReconcileContext } from "./context.ts";
+import { checkIntervalMs, type ReconcileContext } from "./context.ts";
 
-export const mismatch = (issuer: string): BoundaryTrouble => ({
+export const mismatch = (issuer: string): BoundaryFailure => ({
   reason: "IssuerMismatch",
   message: `the boundary belongs to the cluster ${issuer}: transfer it to this cluster, or use another boundary`,
 });
@@ -56,19 +56,19 @@ const check = async (
   }
 };
 
-const guardOf = async (
+const resolveAccess = async (
   { deps, object, resource, memory, signal }: ReconcileContext,
   leaseUid: string,
 ): Promise<BoundaryAccess> => {
   const of = `${object.metadata.generation}/${leaseUid}`;
   const at = deps.clock.mono();
-  if (memory.access?.of === of && elapsed(memory.access.at, at) < checkMs) return memory.access.found;
+  if (memory.access?.of === of && elapsed(memory.access.at, at) < checkIntervalMs) return memory.access.found;
   const access = await deps.boundaries.find(resource, leaseUid, { fresh: true, signal });
   memory.access = { of, found: access, at };
   return access;
 };
 
-/** Whether to check the boundary now: every {@link checkMs}, after a change, and while it is unhealthy. */
+/** Whether to check the boundary now: every {@link checkIntervalMs}, after a change, and while it is unhealthy. */
 const isDue = (
   { deps, memory, resource }: ReconcileContext,
   access: ReadyBoundary,
@@ -80,14 +80,14 @@ const isDue = (
     checked === undefined ||
     memory.boundaryChanged ||
     checked.findings !== "guarded" ||
-    elapsed(checked.at, deps.clock.mono()) >= checkMs ||
+    elapsed(checked.at, deps.clock.mono()) >= checkIntervalMs ||
     lease?.view.boundary !== access.hash ||
     (resource.store === "Status" && sequence?.status === undefined)
   );
 };
 
 /** Stale writes rejected since the last check; 0 if a counter decreased, as after a database restore. */
-const countRefusals = ({ deps, memory, resource }: ReconcileContext, now: Refusals): bigint => {
+const countRejections = ({ deps, memory, resource }: ReconcileContext, now: RejectionCounts): bigint => {
   const before = memory.refused;
   memory.refused = now;
   if (before === undefined || now.stale < before.stale || now.missing < before.missing) return 0n;
@@ -100,7 +100,7 @@ const countRefusals = ({ deps, memory, resource }: ReconcileContext, now: Refusa
 };
 
 /** The boundary's state before the plan is applied. */
-export interface BoundarySeen {
+export interface BoundarySnapshot {
   access: BoundaryAccess;
   /** Undefined if the boundary was not checked in this reconcile. */
   check: BoundaryCheck | undefined;
@@ -113,16 +113,16 @@ export interface BoundarySeen {
 export const readBoundary = async (
   context: ReconcileContext,
   lease: FencedLease | undefined,
-): Promise<BoundarySeen> => {
+): Promise<BoundarySnapshot> => {
   const { memory } = context;
-  const access = await guardOf(context, lease?.view.uid ?? "");
+  const access = await resolveAccess(context, lease?.view.uid ?? "");
   if (access.kind !== "ready" || !isDue(context, access, lease))
     return { access, check: undefined, mark: undefined, refusedStale: 0n };
   // Cleared before the check: a change during it causes another one.
   memory.boundaryChanged = false;
   const seen = await check(access, context);
   if (seen.kind === "trouble") return { access, check: seen, mark: undefined, refusedStale: 0n };
-  const refusedStale = countRefusals(context, seen.refused);
+  const refusedStale = countRejections(context, seen.refused);
   memory.observations.refusedStale += Number(refusedStale);
   return { access, check: seen, mark: access.onGrant ? seen.granted : undefined, refusedStale };
 };

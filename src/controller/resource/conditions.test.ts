@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { conditionReasons } from "../../api/names.ts";
-import { conditionsOf, type Findings } from "./conditions.ts";
+import { buildConditions, type Findings } from "./conditions.ts";
 
 const fine: Findings = {
   invalid: undefined,
@@ -12,9 +12,9 @@ const fine: Findings = {
   unknownEffects: 0,
 };
 const time = "2026-01-01T00:00:00Z";
-const judge = (found: Partial<Findings>, before: Parameters<typeof conditionsOf>[0] = [], at = time) =>
+const evaluate = (found: Partial<Findings>, before: Parameters<typeof buildConditions>[0] = [], at = time) =>
   Object.fromEntries(
-    conditionsOf(before, { ...fine, ...found }, "Advisory", 3, at).map((condition) => [
+    buildConditions(before, { ...fine, ...found }, "Advisory", 3, at).map((condition) => [
       condition.type,
       condition,
     ]),
@@ -70,7 +70,7 @@ describe("conditions", () => {
     ],
   ];
   test.each(rows)("%s: %j is %s=%s/%s", (_, found, type, status, reason) => {
-    expect(judge(found)[type]).toMatchObject({
+    expect(evaluate(found)[type]).toMatchObject({
       status,
       reason,
       observedGeneration: 3,
@@ -82,7 +82,7 @@ describe("conditions", () => {
   });
 
   test("Ready repeats the failing condition's message and doctor code", () => {
-    const found = judge({ tokens: { reason: "SequenceMissing", message: "set the floor" } });
+    const found = evaluate({ tokens: { reason: "SequenceMissing", message: "set the floor" } });
     expect(found["TokensConsistent"]?.message).toBe("[FL013] set the floor");
     expect(found["Ready"]?.message).toBe("[FL013] set the floor");
   });
@@ -97,24 +97,26 @@ describe("conditions", () => {
       { boundary: trouble },
       { boundary: "guarded", open: "m" },
     ] as const)
-      for (const { status, reason, message } of Object.values(judge(found)))
+      for (const { status, reason, message } of Object.values(evaluate(found)))
         expect([reason, /^\[FL\d{3}\] /.test(message)]).toEqual([
           reason,
           status === "False" && reason !== "NoBoundary",
         ]);
-    expect(judge({ unknownEffects: 1 })["NeedsReconciliation"]?.message).toMatch(/^\[FL014\] 1 effect /);
+    expect(evaluate({ unknownEffects: 1 })["NeedsReconciliation"]?.message).toMatch(/^\[FL014\] 1 effect /);
   });
 
   test("Ready explains that Advisory only reduces overlap", () => {
-    expect(judge({})["Ready"]?.message).toContain("reduces overlap, does not exclude it");
+    expect(evaluate({})["Ready"]?.message).toContain("reduces overlap, does not exclude it");
   });
 
   test("lastTransitionTime changes only when the status changes", () => {
-    const before = Object.values(judge({}));
+    const before = Object.values(evaluate({}));
     const later = "2026-01-02T00:00:00Z";
-    expect(judge({ tokens: undefined }, before, later)["TokensConsistent"]?.lastTransitionTime).toBe(time);
-    expect(judge({ boundary: "guarded" }, before, later)["BoundaryGuarded"]?.lastTransitionTime).toBe(later);
-    expect(judge({ suspended: true }, before, later)["Ready"]?.lastTransitionTime).toBe(later);
+    expect(evaluate({ tokens: undefined }, before, later)["TokensConsistent"]?.lastTransitionTime).toBe(time);
+    expect(evaluate({ boundary: "guarded" }, before, later)["BoundaryGuarded"]?.lastTransitionTime).toBe(
+      later,
+    );
+    expect(evaluate({ suspended: true }, before, later)["Ready"]?.lastTransitionTime).toBe(later);
   });
 
   test("preserves conditions set by other controllers", () => {
@@ -125,6 +127,6 @@ describe("conditions", () => {
       message: "m",
       lastTransitionTime: time,
     };
-    expect(judge({}, [other])["Other"]).toEqual(other);
+    expect(evaluate({}, [other])["Other"]).toEqual(other);
   });
 });

@@ -1,6 +1,6 @@
 /** Pure functions that turn reconcile findings into a resource's conditions. */
-import type { BoundaryTrouble } from "../../boundary/access.ts";
-import { codeOfCondition, withCode } from "../../api/checks.ts";
+import type { BoundaryFailure } from "../../boundary/access.ts";
+import { findConditionCode, withCode } from "../../api/checks.ts";
 import type { Condition } from "../../api/crd.ts";
 import {
   type ConditionReason,
@@ -12,7 +12,7 @@ import {
 import type { Guarantee } from "../../core/resource.ts";
 
 /** Why a condition is False. */
-export interface Trouble<T extends ConditionType = ConditionType> {
+export interface ConditionFailure<T extends ConditionType = ConditionType> {
   reason: ConditionReason<T>;
   message: string;
 }
@@ -21,10 +21,10 @@ export interface Findings {
   /** Why the spec is invalid. Admission rejects such specs, but older objects may have one. */
   invalid: string | undefined;
   suspended: boolean;
-  lease: Trouble<"LeaseBound"> | undefined;
-  tokens: Trouble<"TokensConsistent"> | undefined;
+  lease: ConditionFailure<"LeaseBound"> | undefined;
+  tokens: ConditionFailure<"TokensConsistent"> | undefined;
   /** `none` if the resource has no boundary. */
-  boundary: "guarded" | "none" | BoundaryTrouble;
+  boundary: "guarded" | "none" | BoundaryFailure;
   /** The installed guard's bypass, or why the guard could not be probed. */
   open: string | undefined;
   /** The number of side effects with an unknown outcome. */
@@ -37,59 +37,65 @@ interface ConditionState {
   message: string;
 }
 
-const holds = (reason: string, message: string): ConditionState => ({ status: "True", reason, message });
+const trueCondition = (reason: string, message: string): ConditionState => ({
+  status: "True",
+  reason,
+  message,
+});
 /** `type` is the condition that caused the failure; it selects the doctor code. */
-const fails = (
+const falseCondition = (
   type: ConditionType,
   { reason, message }: { reason: string; message: string },
 ): ConditionState => ({
   status: "False",
   reason,
-  message: withCode(codeOfCondition(type), message),
+  message: withCode(findConditionCode(type), message),
 });
 
 const conditionStates = (found: Findings, guarantee: Guarantee): Record<ConditionType, ConditionState> => ({
   Ready: ready(found, guarantee),
   LeaseBound:
     found.lease === undefined
-      ? holds("Bound", "the Lease exists and is managed by Fenceline")
-      : fails("LeaseBound", found.lease),
+      ? trueCondition("Bound", "the Lease exists and is managed by Fenceline")
+      : falseCondition("LeaseBound", found.lease),
   BoundaryGuarded: boundary(found),
   TokensConsistent:
     found.tokens === undefined
-      ? holds("Consistent", "every new token is higher than all previous tokens")
-      : fails("TokensConsistent", found.tokens),
+      ? trueCondition("Consistent", "every new token is higher than all previous tokens")
+      : falseCondition("TokensConsistent", found.tokens),
 });
 
-const not = (
+const notReady = (
   reason: ConditionReason<"Ready">,
   message: string,
   cause: ConditionType = "Ready",
-): ConditionState => fails(cause, { reason, message });
+): ConditionState => falseCondition(cause, { reason, message });
 
 const ready = (
   { invalid, suspended, lease, tokens, boundary }: Findings,
   guarantee: Guarantee,
 ): ConditionState => {
-  if (invalid !== undefined) return not("InvalidSpec", invalid);
-  if (lease !== undefined) return not("LeaseNotBound", lease.message, "LeaseBound");
-  if (tokens !== undefined) return not("TokensNotConsistent", tokens.message, "TokensConsistent");
-  if (typeof boundary !== "string") return not("BoundaryNotGuarded", boundary.message, "BoundaryGuarded");
+  if (invalid !== undefined) return notReady("InvalidSpec", invalid);
+  if (lease !== undefined) return notReady("LeaseNotBound", lease.message, "LeaseBound");
+  if (tokens !== undefined) return notReady("TokensNotConsistent", tokens.message, "TokensConsistent");
+  if (typeof boundary !== "string")
+    return notReady("BoundaryNotGuarded", boundary.message, "BoundaryGuarded");
   if (suspended)
-    return not(
+    return notReady(
       "Suspended",
       "the resource is suspended, so no new leases are granted and the current holder keeps its lease: set spec.suspend to false to resume",
     );
-  return holds("Ready", `tokens are granted; ${guarantee}: ${guaranteeMeaning[guarantee]}`);
+  return trueCondition("Ready", `tokens are granted; ${guarantee}: ${guaranteeMeaning[guarantee]}`);
 };
 
 const boundary = ({ boundary, open }: Findings): ConditionState => {
   if (boundary === "guarded" && open !== undefined)
-    return fails("BoundaryGuarded", {
+    return falseCondition("BoundaryGuarded", {
       reason: "BoundaryOpen",
       message: `a stale write may get through: ${open}`,
     });
-  if (boundary === "guarded") return holds("Guarded", "the boundary is guarded and in sync with the Lease");
+  if (boundary === "guarded")
+    return trueCondition("Guarded", "the boundary is guarded and in sync with the Lease");
   if (boundary === "none")
     return {
       status: "False",
@@ -97,24 +103,24 @@ const boundary = ({ boundary, open }: Findings): ConditionState => {
       message:
         "no boundary checks tokens: the lease reduces overlap, does not exclude it; set spec.boundary if stale writes must be rejected",
     };
-  return fails("BoundaryGuarded", boundary);
+  return falseCondition("BoundaryGuarded", boundary);
 };
 
 const reconciliation = ({ unknownEffects }: Findings): Record<string, ConditionState> =>
   unknownEffects === 0
     ? {}
     : {
-        [reconciliationCondition.type]: holds(
+        [reconciliationCondition.type]: trueCondition(
           reconciliationCondition.reason,
           withCode(
-            codeOfCondition(reconciliationCondition.type),
+            findConditionCode(reconciliationCondition.type),
             `${unknownEffects === 1 ? "1 effect was" : `${unknownEffects} effects were`} sent with an unknown outcome: see fenceline effects list`,
           ),
         ),
       };
 
 /** Builds the conditions. Preserves the transition time of an unchanged status, and other controllers' conditions. */
-export const conditionsOf = (
+export const buildConditions = (
   before: readonly Condition[],
   found: Findings,
   guarantee: Guarantee,

@@ -44,7 +44,7 @@ export interface ControllerDeps extends RuntimeDeps {
 }
 
 /** How often boundaries, and sequences kept in a database, are checked: no watch reports their changes. */
-export const checkMs = 30_000;
+export const checkIntervalMs = 30_000;
 
 /** The context of one reconcile of one resource. */
 export interface ReconcileContext {

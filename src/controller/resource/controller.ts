@@ -37,7 +37,7 @@ export const makeController = (deps: ControllerDeps): Controller => {
   let restores = 0;
   let queue: Queue | undefined;
 
-  const memoryOf = (key: string): Memory => {
+  const getMemory = (key: string): Memory => {
     const known = memories.get(key) ?? makeMemory();
     memories.set(key, known);
     return known;
@@ -66,7 +66,7 @@ export const makeController = (deps: ControllerDeps): Controller => {
       forget(key);
       return {};
     }
-    const memory = memoryOf(key);
+    const memory = getMemory(key);
     const object = latest(seen, memory.written);
     return reconcileResource({ deps, object, resource: resourceSpec(object), memory, restores, signal });
   };
@@ -78,14 +78,14 @@ export const makeController = (deps: ControllerDeps): Controller => {
       else {
         const resource = resourceSpec(object);
         const lease = cachedLease(caches, resource);
-        if (lease !== undefined) observeLease({ deps, object, memory: memoryOf(key) }, lease);
+        if (lease !== undefined) observeLease({ deps, object, memory: getMemory(key) }, lease);
       }
       queue?.add(key);
     },
 
     boundaryChanged(key) {
       if (find(key) === undefined) return;
-      memoryOf(key).boundaryChanged = true;
+      getMemory(key).boundaryChanged = true;
       queue?.add(key);
     },
 

@@ -1,10 +1,10 @@
-import type { BoundarySeen } from "./boundary-read.ts";
+import type { BoundarySnapshot } from "./boundary-read.ts";
 import type { ReconcileContext } from "./context.ts";
 
 /** Counts side effects with an unknown outcome. Returns the previous count if the boundary was not checked. */
 export const countUnknownEffects = async (
   { deps, memory, signal }: ReconcileContext,
-  { access, check }: BoundarySeen,
+  { access, check }: BoundarySnapshot,
 ): Promise<number> => {
   const now =
     access.kind === "ready" && check?.kind === "marks"

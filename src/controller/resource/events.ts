@@ -2,7 +2,7 @@
 import { splitCode } from "../../api/checks.ts";
 import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
 import { type EventReason, reconciliationCondition, guaranteeMeaning } from "../../api/names.ts";
-import { nameOf, type Names, showsExpired } from "./status-mirror.ts";
+import { holderDisplayName, type Names, showsExpired } from "./status-mirror.ts";
 import type { OwnershipChange } from "./transfers.ts";
 
 /** An event to record once the status write succeeds. */
@@ -24,7 +24,7 @@ export interface EventInput {
 }
 
 /** Maps a holder identity to its display name, if known. */
-const naming =
+const makeNameLookup =
   ({ names }: EventInput) =>
   (identity: string): string =>
     names.get(identity) ?? identity;
@@ -71,7 +71,7 @@ const expired = (who: string, { durationSeconds, lockDelaySeconds, after }: Even
   };
 };
 
-const because: Record<EndedChange["reason"], string> = {
+const endDescriptions: Record<EndedChange["reason"], string> = {
   Released: "released the lease",
   Expired: "did not renew in time",
   Forced: "was force-released",
@@ -79,7 +79,7 @@ const because: Record<EndedChange["reason"], string> = {
 };
 
 const ownerEvents = (input: EventInput): PendingEvent[] => {
-  const name = naming(input);
+  const name = makeNameLookup(input);
   const { before, changes, after } = input;
   const open = before?.transfers?.at(-1);
   let last: { who: string; why: string } | undefined =
@@ -91,7 +91,7 @@ const ownerEvents = (input: EventInput): PendingEvent[] => {
     const who = withToken(name(change.holder), change.token);
     if (change.kind === "ended") {
       events.push(...endEvents(change, name(change.holder), input));
-      last = { who, why: because[change.reason] };
+      last = { who, why: endDescriptions[change.reason] };
       continue;
     }
     const means = after.guarantee ?? "Advisory";
@@ -106,8 +106,9 @@ const ownerEvents = (input: EventInput): PendingEvent[] => {
   return events;
 };
 
-const isEnd = (reason: string): reason is EndedChange["reason"] => reason in because;
-const reasonText = (reason: string): string => (isEnd(reason) ? because[reason] : "was the previous holder");
+const isEnd = (reason: string): reason is EndedChange["reason"] => reason in endDescriptions;
+const reasonText = (reason: string): string =>
+  isEnd(reason) ? endDescriptions[reason] : "was the previous holder";
 
 /** The events for a status change, in chronological order. */
 export const eventsFor = (input: EventInput): PendingEvent[] => {
@@ -127,7 +128,7 @@ export const eventsFor = (input: EventInput): PendingEvent[] => {
   const holder = after.holder;
   const sameHolder = holder?.identity === before?.holder?.identity;
   if (holder !== undefined && showsExpired(holder) && !(sameHolder && showsExpired(before?.holder)))
-    events.push(expired(withToken(nameOf(holder), holder.token), input));
+    events.push(expired(withToken(holderDisplayName(holder), holder.token), input));
   return events;
 };
 

@@ -23,18 +23,18 @@ export interface Proof {
 }
 
 /** Interval between probes of a guard. */
-const tryMs = 30_000;
+const probeIntervalMs = 30_000;
 /** How long a successful probe stays valid if later probes get no response. */
 const proofValidMs = 60_000;
 /** Minimum interval between repairs of the same bypass, which need the table owner's credentials. */
-const repairMs = 300_000;
+const repairIntervalMs = 300_000;
 /** The status is written at most this often for a new `verifiedTime` alone. */
-const shownMs = 600_000;
+const verifiedTimeIntervalMs = 600_000;
 
 const unproven: Proof = { guarantee: "Advisory", open: undefined, events: [] };
 
 /** Probes the guard, and repairs it if the controller manages it. */
-const tryGuard = async (
+const probeGuard = async (
   { deps, memory, signal }: ReconcileContext,
   { boundary }: ReadyBoundary,
 ): Promise<{
@@ -45,7 +45,8 @@ const tryGuard = async (
   if (found.outcome !== "open" || boundary.install === undefined) return { found, events: [] };
   const now = deps.clock.mono();
   const { repaired: last } = memory.proof;
-  if (last?.message === found.message && elapsed(last.at, now) < repairMs) return { found, events: [] };
+  if (last?.message === found.message && elapsed(last.at, now) < repairIntervalMs)
+    return { found, events: [] };
   memory.proof.repaired = { message: found.message, at: now };
   const installed = await boundary.install(signal);
   if (installed.outcome === "failed")
@@ -70,8 +71,8 @@ export const reconcileGuarantee = async (
   let events: readonly PendingEvent[] = [];
   const before = proof.last?.hash === access.hash ? proof.last : undefined;
   let last = before;
-  if (before === undefined || elapsed(before.at, deps.clock.mono()) >= tryMs) {
-    const tried = await tryGuard(context, access);
+  if (before === undefined || elapsed(before.at, deps.clock.mono()) >= probeIntervalMs) {
+    const tried = await probeGuard(context, access);
     const at = deps.clock.mono();
     events = tried.events;
     if (tried.found.outcome === "proven")
@@ -85,7 +86,7 @@ export const reconcileGuarantee = async (
   if (last?.open !== undefined) return { ...unproven, open: last.open, events };
   if (
     last !== before &&
-    (proof.shownAt === undefined || elapsed(proof.shownAt, deps.clock.mono()) >= shownMs)
+    (proof.shownAt === undefined || elapsed(proof.shownAt, deps.clock.mono()) >= verifiedTimeIntervalMs)
   ) {
     proof.shownAt = deps.clock.mono();
     memory.observations.verified = true;

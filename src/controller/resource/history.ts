@@ -5,13 +5,13 @@
  * some at higher rates; those come from the Lease watch, which delivers every version.
  */
 import { isDeepStrictEqual } from "node:util";
-import { type HistoryEntry, historyOf } from "../../api/history.ts";
+import { type HistoryEntry, buildHistory } from "../../api/history.ts";
 import { grantedToken } from "../../core/lease.ts";
 import { messageOf } from "../../core/message.ts";
 import { type FencedLease, keyOf } from "../../kube/leases.ts";
 import type { ReconcileContext } from "./context.ts";
 import { timeText } from "./status-apply.ts";
-import { numberOf } from "./status-mirror.ts";
+import { parseOptionalToken } from "./status-mirror.ts";
 import { endReason } from "./transfers.ts";
 
 /** Entries per resource in each in-memory buffer. */
@@ -28,7 +28,7 @@ type HistoryContext = Pick<ReconcileContext, "deps" | "object" | "memory">;
 
 /** Drops the watched holders that the status shows from grant to end. */
 const dropReported = ({ object, memory: { watchedHolders } }: HistoryContext): void => {
-  for (const { token, until, refused } of historyOf(object.status)) {
+  for (const { token, until, refused } of buildHistory(object.status)) {
     const watched = token === null ? undefined : watchedHolders.get(token);
     if (token === null || watched === undefined) continue;
     if (until === null) watchedHolders.set(token, { ...watched, refused });
@@ -72,7 +72,7 @@ export const watchHolders = (context: HistoryContext, { view }: FencedLease): vo
 const takeMissed = (context: HistoryContext): HistoryEntry[] => {
   const { watchedHolders } = context.memory;
   dropReported(context);
-  const reported = numberOf(context.object.status?.tokens?.granted) ?? 0n;
+  const reported = parseOptionalToken(context.object.status?.tokens?.granted) ?? 0n;
   const missed = [...watchedHolders].filter(([token]) => BigInt(token) < reported);
   for (const [token] of missed) watchedHolders.delete(token);
   return missed.map(([, entry]) => entry);
@@ -114,7 +114,7 @@ const save = (
 /** Uses the status as stored on the API server, so a failed status write records nothing. */
 export const recordHistory = (context: ReconcileContext): void => {
   const { deps, object, resource, memory } = context;
-  const entries = historyOf(object.status);
+  const entries = buildHistory(object.status);
   const missed = takeMissed(context);
   // The previous leader has recorded the status that a new leader finds.
   const changed = changedEntries(memory.history ?? entries, entries).filter(

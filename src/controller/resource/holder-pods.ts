@@ -7,7 +7,7 @@
 import type { FencedResource } from "../../api/fenced-resource.ts";
 import { defaultYieldSeconds, injectLabel, podAnnotations, readYieldSeconds } from "../../api/injection.ts";
 import type { PodObject } from "../../api/k8s.ts";
-import { forced, leaseFormat, released, renewal, validCredit } from "../../core/lease.ts";
+import { forced, leaseFormat, released, renewal, validTokenRange } from "../../core/lease.ts";
 import { classifyPod, describePod, type PodLifecycle } from "../../core/pod.ts";
 import { mustYield } from "../../core/pod-lease.ts";
 import { agentContainer, splitNames } from "../../core/pod-roles.ts";
@@ -56,7 +56,7 @@ const listResources = ({ metadata: { namespace = "", annotations } }: PodObject)
 const findToken = (pod: PodObject, lease: FencedLease | undefined): Token | undefined => {
   const holder = lease?.view.holder;
   if (lease === undefined || !holder?.startsWith(`pod:${pod.metadata.uid}/`)) return undefined;
-  const token = validCredit(lease.view)?.token;
+  const token = validTokenRange(lease.view)?.token;
   if (token === undefined || lease.view.format > leaseFormat) return undefined;
   return renewal(lease.view, holder, token).kind === "renew" ? token : undefined;
 };

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { LeaseObject } from "../../api/lease.ts";
 import { leaseAnnotations, resourceLabel } from "../../api/names.ts";
 import { readLease } from "../../kube/leases.ts";
-import { adopted, judgeLease } from "./lease.ts";
+import { adopted, evaluateLease } from "./lease.ts";
 
 const resource = { namespace: "shop", name: "orders" };
 
@@ -28,8 +28,8 @@ describe("an existing Lease with the resource's Lease name", () => {
     ["without label, free", lease({}), { kind: "adopt" }],
     ["without label, released", lease({}, ""), { kind: "adopt" }],
   ];
-  test.each(rows)("%s", (_, object, judged) => {
-    expect(judgeLease(readLease(object, resource), resource)).toMatchObject(judged);
+  test.each(rows)("%s", (_, object, expected) => {
+    expect(evaluateLease(readLease(object, resource), resource)).toMatchObject(expected);
   });
 
   test("adoption keeps unrelated metadata and removes token annotations", () => {

@@ -31,7 +31,7 @@ import {
 import type { Draft, KubeClient, WriteResult } from "../../kube/types.ts";
 import { cachedLease, type ReconcileContext } from "./context.ts";
 import { watchHolders } from "./history.ts";
-import { noteLease } from "./memory.ts";
+import { recordLease } from "./memory.ts";
 import { reportedExpired } from "./status-mirror.ts";
 
 export type Binding =
@@ -45,7 +45,7 @@ const unbound = (reason: ConditionReason<"LeaseBound">, message: string): Bindin
 });
 
 /** Decides whether an existing Lease can be used or adopted. */
-export const judgeLease = (lease: FencedLease, resource: ResourceName): Binding | { kind: "adopt" } => {
+export const evaluateLease = (lease: FencedLease, resource: ResourceName): Binding | { kind: "adopt" } => {
   const { view, object } = lease;
   const name = `${resource.namespace}/${object.metadata.name}`;
   const label = object.metadata.labels?.[resourceLabel];
@@ -88,7 +88,7 @@ export const adopted = ({ metadata }: LeaseObject, resource: ResourceName): Draf
 };
 
 /** A transient Lease write failure. It retries the reconcile instead of setting a condition. */
-const unwritten = (what: string, result: { outcome: string; message?: string }): Error =>
+const writeError = (what: string, result: { outcome: string; message?: string }): Error =>
   new Error(`cannot ${what}: ${result.outcome}${result.message === undefined ? "" : `: ${result.message}`}`);
 
 /** Finds, creates or adopts the Lease. Throws if the reconcile must be retried. */
@@ -102,19 +102,19 @@ const bindLease = async (
   const lease = cached ?? (await leases.get(resource, signal));
   if (lease === undefined) {
     const made = await leases.create(resource, signal);
-    return bindingOf(made, "create the Lease", resource);
+    return toBinding(made, "create the Lease", resource);
   }
-  const judged = judgeLease(lease, resource);
-  if (judged.kind !== "adopt") return judged;
+  const evaluation = evaluateLease(lease, resource);
+  if (evaluation.kind !== "adopt") return evaluation;
   const written = await client.update(leaseKind, adopted(lease.object, resource), signal);
   const read: WriteResult<FencedLease> =
     written.outcome === "ok" ? { outcome: "ok", object: readLease(written.object, resource) } : written;
-  return bindingOf(read, "adopt the Lease", resource);
+  return toBinding(read, "adopt the Lease", resource);
 };
 
-const bindingOf = (result: WriteResult<FencedLease>, what: string, resource: ResourceName): Binding => {
+const toBinding = (result: WriteResult<FencedLease>, what: string, resource: ResourceName): Binding => {
   if (result.outcome === "ok") return { kind: "bound", lease: result.object };
-  if (result.outcome !== "refused") throw unwritten(what, result);
+  if (result.outcome !== "refused") throw writeError(what, result);
   const name = `${resource.namespace}/${leaseName(resource.name)}`;
   return { kind: "unbound", reason: "LeaseRefused", message: `cannot ${what} ${name}: ${result.message}` };
 };
@@ -124,7 +124,7 @@ export const observeLease = (
   { deps, object, memory }: Pick<ReconcileContext, "deps" | "object" | "memory">,
   lease: FencedLease,
 ): void => {
-  noteLease(
+  recordLease(
     memory,
     lease.view,
     deps.caches.leases.epoch(),

@@ -2,14 +2,14 @@
 import type { FencedResource, FencedResourceStatus } from "../../api/fenced-resource.ts";
 import type { HistoryEntry } from "../../api/history.ts";
 import type { BoundaryAccess } from "../../boundary/access.ts";
-import type { Refusals } from "../../boundary/port.ts";
-import { endedKept, type LeaseView } from "../../core/lease.ts";
+import type { RejectionCounts } from "../../boundary/port.ts";
+import { maxEndedAttempts, type LeaseView } from "../../core/lease.ts";
 import { type Observation, observe, takeableAt } from "../../core/observation.ts";
 import { elapsed, type MonoTime } from "../../core/time.ts";
 import { higher, noToken, type Token } from "../../core/token.ts";
 import type { SequenceState } from "../../token-store/port.ts";
 import type { Findings } from "./conditions.ts";
-import { type Heartbeat, nameOf, type Names } from "./status-mirror.ts";
+import { type Heartbeat, holderDisplayName, type Names } from "./status-mirror.ts";
 import type { PendingEvent } from "./events.ts";
 
 export interface Memory {
@@ -53,7 +53,7 @@ export interface Memory {
   /** Observations since the last status write. */
   observations: { verified: boolean; refusedStale: number };
   /** The boundary's rejection counters at the last check. */
-  refused: Refusals | undefined;
+  refused: RejectionCounts | undefined;
   /** The last count of side effects that need reconciliation. */
   unknownEffects: number;
   proof: {
@@ -95,28 +95,30 @@ export const makeMemory = (): Memory => ({
   proof: { last: undefined, repaired: undefined, shownAt: undefined },
 });
 
-/** Records a Lease observed at `now`. `saidExpired` is true if the status already reports this grant as expired. */
-export const noteLease = (
+/** Records a Lease observed at `now`. `wasReportedExpired` is true if the status already reports this grant as expired. */
+export const recordLease = (
   memory: Memory,
   view: LeaseView,
   epoch: number,
-  saidExpired: boolean,
+  wasReportedExpired: boolean,
   now: MonoTime,
 ): void => {
   const first = memory.observation === undefined;
   memory.observation = observe(memory.observation, view, epoch, now);
   // The previous leader reported it as expired. If it was renewed since, the next renewal changes the record.
-  if (first && saidExpired) memory.expired = memory.observation.record;
+  if (first && wasReportedExpired) memory.expired = memory.observation.record;
   if (view.ours) memory.highest = higher(memory.highest, view.credit?.ceiling ?? noToken);
   const grant = `${view.uid}/${view.holder ?? ""}/${view.credit?.token ?? ""}`;
   if (memory.unchangedSince?.grant === grant) return;
   memory.unchangedSince = { grant, since: now };
   const last = view.ended.at(-1);
   if (view.forced !== undefined && last?.reason === "forced")
-    memory.forcedBy = new Map([...memory.forcedBy, [last.holder, view.forced] as const].slice(-endedKept));
+    memory.forcedBy = new Map(
+      [...memory.forcedBy, [last.holder, view.forced] as const].slice(-maxEndedAttempts),
+    );
   if (view.holder === undefined || view.note === undefined) return;
-  const name = nameOf({ identity: view.holder, ...view.note });
-  memory.names = new Map([...memory.names, [view.holder, name] as const].slice(-endedKept - 1));
+  const name = holderDisplayName({ identity: view.holder, ...view.note });
+  memory.names = new Map([...memory.names, [view.holder, name] as const].slice(-maxEndedAttempts - 1));
 };
 
 export interface Expiry {
@@ -126,7 +128,7 @@ export interface Expiry {
 }
 
 /** Whether the lease has expired by this process's clock. Only for reporting: it does not free the Lease. */
-export const expiryOf = (
+export const checkExpiry = (
   memory: Memory,
   view: LeaseView | undefined,
   durationSeconds: number,
@@ -135,8 +137,8 @@ export const expiryOf = (
   const { observation } = memory;
   if (view?.holder === undefined || observation === undefined) return { expired: false, dueAt: undefined };
   if (memory.expired === observation.record) return { expired: true, dueAt: undefined };
-  const patience = { durationSeconds, lockDelaySeconds: 0, fenced: true };
-  const dueAt = takeableAt(observation, view, true, patience);
+  const takeoverTiming = { durationSeconds, lockDelaySeconds: 0, fenced: true };
+  const dueAt = takeableAt(observation, view, true, takeoverTiming);
   if (elapsed(dueAt, now) < 0) return { expired: false, dueAt };
   memory.expired = observation.record;
   return { expired: true, dueAt: undefined };

@@ -6,7 +6,7 @@ import type { Reconciled } from "../../kube/work-queue.ts";
 import { reconcileBoundary } from "./boundary-apply.ts";
 import { readBoundary } from "./boundary-read.ts";
 import type { Findings } from "./conditions.ts";
-import { checkMs, type ReconcileContext } from "./context.ts";
+import { checkIntervalMs, type ReconcileContext } from "./context.ts";
 import { countUnknownEffects } from "./effects.ts";
 import { reconcileGuarantee } from "./guarantee.ts";
 import { recordHistory } from "./history.ts";
@@ -15,7 +15,7 @@ import { reconcileSequence } from "./sequence-apply.ts";
 import { reconcileStatus } from "./status-apply.ts";
 
 /** Requeue interval for unhealthy resources. No watch reports changes to a foreign Lease or a store's recovery. */
-const troubledMs = 30_000;
+const unhealthyRequeueMs = 30_000;
 
 /** The newer of the cached and the last written object. If their uids differ, the cached one wins. */
 export const latest = (seen: FencedResource, written: FencedResource | undefined): FencedResource =>
@@ -31,7 +31,7 @@ const soonest = (now: MonoTime, moments: readonly (MonoTime | undefined)[]): num
   return waits.length === 0 ? undefined : Math.min(...waits);
 };
 
-const isTroubled = ({ lease, tokens, boundary, open }: Findings): boolean =>
+const isUnhealthy = ({ lease, tokens, boundary, open }: Findings): boolean =>
   lease !== undefined || tokens !== undefined || typeof boundary !== "string" || open !== undefined;
 
 /** Throws, without writing the status, if the reconcile must be retried. */
@@ -66,8 +66,8 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   return {
     requeueAfterMs: soonest(now, [
       ...dueAt,
-      isTroubled(findings) ? after(now, troubledMs) : undefined,
-      memory.access?.found.kind === "ready" ? after(now, checkMs) : undefined,
+      isUnhealthy(findings) ? after(now, unhealthyRequeueMs) : undefined,
+      memory.access?.found.kind === "ready" ? after(now, checkIntervalMs) : undefined,
     ]),
   };
 };

@@ -9,17 +9,17 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Reservation, SequenceState, SequenceStore } from "../../token-store/port.ts";
 import { raiseAbove } from "../../token-store/raise.ts";
 import { sequenceState } from "../../token-store/status.ts";
-import type { Trouble } from "./conditions.ts";
-import { checkMs, type ReconcileContext } from "./context.ts";
+import type { ConditionFailure } from "./conditions.ts";
+import { checkIntervalMs, type ReconcileContext } from "./context.ts";
 import { readSequenceBackup } from "./sequence-backup.ts";
 import { planSequence, type SequenceInput } from "./sequence-plan.ts";
 import type { PendingEvent } from "./events.ts";
-import { numberOf } from "./status-mirror.ts";
+import { parseOptionalToken } from "./status-mirror.ts";
 
 export interface SequenceResult {
   /** The sequence's ceiling; undefined if it is unknown or the sequence is not open. */
   ceiling: Token | undefined;
-  trouble: Trouble<"TokensConsistent"> | undefined;
+  trouble: ConditionFailure<"TokensConsistent"> | undefined;
   /** The Lease after any unused tokens were discarded. */
   lease: FencedLease | undefined;
   /** No token from before a restore can be granted again. */
@@ -33,11 +33,11 @@ export interface SequenceDeps {
 }
 
 /** A plan at most opens or repairs, then raises to the mark and the floor. More steps indicate a competing writer. */
-const steps = 6;
+const maxSteps = 6;
 
 type FailedReservation = Exclude<Reservation, { outcome: "reserved" }>;
 
-const refusedText = (refused: FailedReservation): string => {
+const describeFailure = (refused: FailedReservation): string => {
   switch (refused.outcome) {
     case "unavailable":
       return refused.message;
@@ -58,7 +58,7 @@ const raised = (above: Token, why: string): PendingEvent => ({
 });
 
 /**
- * `shown` is the cached sequence. The store is read again before any change or error report. Throws if the reconcile
+ * `cachedSequence` is the cached sequence. The store is read again before any change or error report. Throws if the reconcile
  * must be retried.
  */
 export const applySequence = async (
@@ -66,13 +66,13 @@ export const applySequence = async (
   store: SequenceStore,
   resource: ResourceSpec,
   input: Omit<SequenceInput, "sequence" | "lease"> & { lease: FencedLease | undefined },
-  shown: SequenceState,
+  cachedSequence: SequenceState,
   signal: AbortSignal,
 ): Promise<SequenceResult> => {
   const key = keyOf(resource);
   const events: PendingEvent[] = [];
   let { lease, restored } = input;
-  let sequence = shown;
+  let sequence = cachedSequence;
   const plan = () => planSequence({ ...input, lease: lease?.view, restored, sequence });
   const ended = (trouble: SequenceResult["trouble"], ceiling?: Token): SequenceResult => ({
     ceiling: ceiling ?? (sequence.state === "open" ? sequence.ceiling : undefined),
@@ -83,7 +83,7 @@ export const applySequence = async (
   });
   let next = plan();
   if (next.kind !== "consistent") sequence = await store.read(key, signal);
-  for (let step = 0; step < steps; step += 1) {
+  for (let step = 0; step < maxSteps; step += 1) {
     next = plan();
     switch (next.kind) {
       case "consistent":
@@ -101,7 +101,7 @@ export const applySequence = async (
         if (reservation.outcome !== "reserved")
           return ended({
             reason: "StoreUnavailable",
-            message: `the sequence must be raised to ${next.to} (${next.why}): ${refusedText(reservation)}`,
+            message: `the sequence must be raised to ${next.to} (${next.why}): ${describeFailure(reservation)}`,
           });
         events.push(raised(reservation.ceiling, `${next.why}; the previous ceiling was ${next.from}`));
         sequence = await store.read(key, signal);
@@ -112,7 +112,7 @@ export const applySequence = async (
         if (done.outcome === "not_raised")
           return ended({
             reason: "TokenRegression",
-            message: `${next.why}, and the sequence must be raised above ${next.seen}: ${refusedText(done.reservation)}`,
+            message: `${next.why}, and the sequence must be raised above ${next.seen}: ${describeFailure(done.reservation)}`,
           });
         if (done.outcome === "not_drained")
           throw new Error(`cannot discard the old token range in the Lease of ${key}: ${done.write.outcome}`);
@@ -132,13 +132,13 @@ export const applySequence = async (
   return ended({ reason: "StoreUnavailable", message: "the sequence keeps changing" });
 };
 
-/** A sequence in a database, cached for {@link checkMs}: {@link applySequence} reads it again before it changes it. */
+/** A sequence in a database, cached for {@link checkIntervalMs}: {@link applySequence} reads it again before it changes it. */
 const lastRead = async (
   { deps, resource, memory, signal }: ReconcileContext,
   store: SequenceStore,
 ): Promise<SequenceState> => {
   const { sequence } = memory;
-  if (sequence?.state.state === "open" && elapsed(sequence.at, deps.clock.mono()) < checkMs)
+  if (sequence?.state.state === "open" && elapsed(sequence.at, deps.clock.mono()) < checkIntervalMs)
     return sequence.state;
   const state = await store.read(keyOf(resource), signal);
   memory.sequence = { state, at: deps.clock.mono() };
@@ -166,7 +166,7 @@ export const reconcileSequence = async (
       events: [],
     };
   const key = keyOf(resource);
-  const shown =
+  const cachedSequence =
     resource.store === "Status"
       ? sequenceState(deps.caches.sequences.get({ name: sequenceName(key) }), key)
       : await lastRead(context, store);
@@ -179,12 +179,15 @@ export const reconcileSequence = async (
       issuer: deps.issuer,
       floor: resource.floor,
       lease,
-      mirrored: { granted: numberOf(tokens?.granted), ceiling: numberOf(tokens?.ceiling) },
+      mirrored: {
+        granted: parseOptionalToken(tokens?.granted),
+        ceiling: parseOptionalToken(tokens?.ceiling),
+      },
       mark,
       backup: readSequenceBackup(object),
       restored: memory.repaired < restores ? memory.highest : undefined,
     },
-    shown,
+    cachedSequence,
     signal,
   );
   if (result.repaired) memory.repaired = restores;

@@ -9,7 +9,7 @@ import { keyOf } from "../../kube/leases.ts";
 import type { KubeClient } from "../../kube/types.ts";
 import type { RuntimeDeps } from "../../runtime/deps.ts";
 import type { SequenceInput } from "./sequence-plan.ts";
-import { numberOf } from "./status-mirror.ts";
+import { parseOptionalToken } from "./status-mirror.ts";
 
 const savedSequence = z.object({ ceiling: tokenField("The ceiling of the sequence.") });
 
@@ -21,15 +21,15 @@ const retryIntervalMs = 30_000;
 /** Undefined unless the object was restored from a backup. */
 export const readSequenceBackup = ({ metadata }: FencedResource): SequenceInput["backup"] => {
   const { restored, state } = readBackupState(metadata, savedSequence);
-  return restored ? { ceiling: numberOf(state?.ceiling) } : undefined;
+  return restored ? { ceiling: parseOptionalToken(state?.ceiling) } : undefined;
 };
 
 /** The new value of the annotation, if one is due. */
 const planAnnotation = ({ metadata, status }: FencedResource): string | undefined => {
-  const ceiling = numberOf(status?.tokens?.ceiling);
+  const ceiling = parseOptionalToken(status?.tokens?.ceiling);
   if (ceiling === undefined) return undefined;
   const { restored, state } = readBackupState(metadata, savedSequence);
-  const saved = numberOf(state?.ceiling);
+  const saved = parseOptionalToken(state?.ceiling);
   // A restored annotation stays until the sequence has jumped above it.
   if (saved !== undefined && ceiling < saved + (restored ? safetyJump : maxLag)) return undefined;
   return formatBackupState(metadata, { ceiling: String(ceiling) });

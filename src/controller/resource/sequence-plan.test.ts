@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { believable, type LeaseView, safetyJump } from "../../core/lease.ts";
+import { maxPlausibleGap, type LeaseView, safetyJump } from "../../core/lease.ts";
 import { wallTime } from "../../core/time.ts";
 import { lastToken, noToken, type Token } from "../../core/token.ts";
 import type { SequenceState } from "../../token-store/port.ts";
@@ -128,15 +128,19 @@ describe("planSequence", () => {
     ],
     ["below its floor", input(open(64n), { floor: t(65) }), { kind: "raise", to: 65n }],
     ["below the mark", input(open(64n), { mark: t(65) }), { kind: "raise", to: 65n }],
-    ["below the highest plausible mark", input(open(64n), { mark: t(64n + believable) }), { kind: "raise" }],
+    [
+      "below the highest plausible mark",
+      input(open(64n), { mark: t(64n + maxPlausibleGap) }),
+      { kind: "raise" },
+    ],
     [
       "below a high mark that the floor confirms",
-      input(open(64n), { mark: t(65n + believable), floor: t(65n + believable) }),
-      { kind: "raise", to: 65n + believable },
+      input(open(64n), { mark: t(65n + maxPlausibleGap), floor: t(65n + maxPlausibleGap) }),
+      { kind: "raise", to: 65n + maxPlausibleGap },
     ],
     [
       "below an implausible mark",
-      input(open(64n), { mark: t(65n + believable) }),
+      input(open(64n), { mark: t(65n + maxPlausibleGap) }),
       { kind: "stuck", reason: "ImplausibleMark" },
     ],
     [
@@ -188,8 +192,8 @@ test.each<[string, SequenceState, bigint | undefined, bigint, object]>([
   ["jumps only once", open(64n + safetyJump), 64n, 0n, { kind: "consistent" }],
   ["needs a floor if it records no tokens", missing, undefined, 0n, { reason: "SequenceMissing" }],
   ["accepts that floor", missing, undefined, 9n, { kind: "open", at: 9n }],
-  ["cannot use up the range", missing, believable + 1n, 0n, { reason: "ImplausibleMark" }],
-  ["is trusted near the floor", missing, believable + 1n, believable, { kind: "open" }],
+  ["cannot use up the range", missing, maxPlausibleGap + 1n, 0n, { reason: "ImplausibleMark" }],
+  ["is trusted near the floor", missing, maxPlausibleGap + 1n, maxPlausibleGap, { kind: "open" }],
 ])("a restored backup %s", (_name, sequence, saved, floor, plan) => {
   const backup = { ceiling: saved === undefined ? undefined : t(saved) };
   expect(planSequence(input(sequence, { backup, floor: t(floor) }))).toMatchObject(plan);

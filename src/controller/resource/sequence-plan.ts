@@ -15,7 +15,7 @@
  * | open | the last token was granted | stuck |
  * | open | otherwise | consistent |
  */
-import { believable, type LeaseView, safetyJump, validCredit } from "../../core/lease.ts";
+import { maxPlausibleGap, type LeaseView, safetyJump, validTokenRange } from "../../core/lease.ts";
 import { higher, lastToken, noToken, type Token } from "../../core/token.ts";
 import type { SequenceState } from "../../token-store/port.ts";
 import type { ConditionReason } from "../../api/names.ts";
@@ -46,7 +46,7 @@ export type SequencePlan =
 const highest = (...tokens: (Token | undefined)[]): Token =>
   tokens.reduce<Token>((top, token) => higher(top, token ?? noToken), noToken);
 
-const wentBack = "the API server was restored to an earlier state";
+const restoreMessage = "the API server was restored to an earlier state";
 
 const jumped = (token: Token): Token =>
   token < lastToken - safetyJump ? ((token + safetyJump) as Token) : lastToken;
@@ -88,7 +88,7 @@ const planAfterBackup = (
         )
       : plan;
   // Any editor can write the annotation, so it must not bypass the permission that a large floor requires.
-  if (saved > known + believable)
+  if (saved > known + maxPlausibleGap)
     return stuck(
       "ImplausibleMark",
       `${why} that records token ${saved}, more than 2^32 above any known token: set spec.tokens.floor to it, which requires the verb force`,
@@ -142,10 +142,10 @@ const planOpening = (input: SequenceInput): SequencePlan => {
   const { floor, lease, mirrored, mark, restored } = input;
   const seen = highestKnown(input, noToken);
   const at = restored === undefined ? seen : jumped(seen);
-  const credit = lease === undefined ? undefined : validCredit(lease);
+  const credit = lease === undefined ? undefined : validTokenRange(lease);
   const seenBefore = mirrored.ceiling !== undefined || lease?.credit !== undefined;
   if (!seenBefore && (mark ?? noToken) === noToken)
-    return { kind: "open", at, why: restored === undefined ? undefined : wentBack };
+    return { kind: "open", at, why: restored === undefined ? undefined : restoreMessage };
   if (credit !== undefined)
     return { kind: "open", at, why: "the missing sequence was recovered from the Lease" };
   if (mark !== undefined)
@@ -165,8 +165,9 @@ const planOpening = (input: SequenceInput): SequencePlan => {
 
 const planOpen = (input: SequenceInput, ceiling: Token): SequencePlan => {
   const { floor, lease, mirrored, mark, restored } = input;
-  const credit = lease === undefined ? undefined : validCredit(lease);
-  if (restored !== undefined) return { kind: "repair", seen: highestKnown(input, ceiling), why: wentBack };
+  const credit = lease === undefined ? undefined : validTokenRange(lease);
+  if (restored !== undefined)
+    return { kind: "repair", seen: highestKnown(input, ceiling), why: restoreMessage };
   if (credit !== undefined && credit.ceiling > ceiling)
     return {
       kind: "repair",
@@ -180,7 +181,7 @@ const planOpen = (input: SequenceInput, ceiling: Token): SequencePlan => {
       why: "the sequence is below its last known value",
     };
   // Raising the floor requires permission, so a mark near the floor is trusted.
-  if (mark !== undefined && mark > higher(ceiling, floor) + believable)
+  if (mark !== undefined && mark > higher(ceiling, floor) + maxPlausibleGap)
     return stuck(
       "ImplausibleMark",
       `the boundary's high-water mark ${mark} is far above every granted token: correct the mark, or raise spec.tokens.floor to it, which requires the verb force`,

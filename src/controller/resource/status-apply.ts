@@ -9,14 +9,14 @@ import type { Clock } from "../../runtime/clock.ts";
 import { formatMicroTime } from "../../runtime/microtime.ts";
 import type { ReconcileContext } from "./context.ts";
 import { eventsFor, type PendingEvent } from "./events.ts";
-import { expiryOf } from "./memory.ts";
-import { namesKnown, waitersOf } from "./status-mirror.ts";
-import { type StatusInput, statusOf } from "./status.ts";
+import { checkExpiry } from "./memory.ts";
+import { collectHolderNames, sumWaiters } from "./status-mirror.ts";
+import { type StatusInput, buildStatus } from "./status.ts";
 
 /** At most one status write per resource in this time. */
-const pauseMs = 1_000;
+const minWriteIntervalMs = 1_000;
 /** Retry delay after a conflict, to let the watch catch up. */
-const conflictMs = 200;
+const conflictRetryMs = 200;
 
 /** RFC 3339 in whole seconds, as Kubernetes writes its own. */
 export const timeText = (clock: Clock): string => `${formatMicroTime(clock.wall()).slice(0, 19)}Z`;
@@ -44,7 +44,7 @@ const writeStatus = async (
     record(context, isDeepStrictEqual(unanswered?.status, status) ? (unanswered?.events ?? []) : []);
     return undefined;
   }
-  const notBefore = memory.writtenAt === undefined ? now : after(memory.writtenAt, pauseMs);
+  const notBefore = memory.writtenAt === undefined ? now : after(memory.writtenAt, minWriteIntervalMs);
   if (now < notBefore) return notBefore;
   signal.throwIfAborted();
   const written = await client.updateStatus(fencedResourceKind, { ...object, status }, signal);
@@ -57,9 +57,9 @@ const writeStatus = async (
       return undefined;
     case "unknown":
       memory.unanswered = { status, events };
-      return after(clock.mono(), conflictMs);
+      return after(clock.mono(), conflictRetryMs);
     case "conflict":
-      return after(clock.mono(), conflictMs);
+      return after(clock.mono(), conflictRetryMs);
     case "gone":
       return undefined;
     case "exists":
@@ -81,23 +81,23 @@ const record = ({ deps, object, memory }: ReconcileContext, events: readonly Pen
 };
 
 /** The findings and events of the previous reconcile steps. */
-export type Found = Pick<StatusInput, "lease" | "findings" | "ceiling" | "mark" | "guarantee"> & {
+export type ReconcileOutcome = Pick<StatusInput, "lease" | "findings" | "ceiling" | "mark" | "guarantee"> & {
   events: readonly PendingEvent[];
 };
 
 /** Returns the requeue times for a deferred write, lease expiry and waiter report expiry. */
 export const reconcileStatus = async (
   context: ReconcileContext,
-  found: Found,
+  found: ReconcileOutcome,
 ): Promise<(MonoTime | undefined)[]> => {
   const { deps, object, resource, memory } = context;
   const { lease } = found;
   const now = deps.clock.mono();
-  const expiry = expiryOf(memory, lease?.view, resource.durationSeconds, now);
-  const waiters = waitersOf(object.status?.waitersByReplica, memory.heartbeats, now);
+  const expiry = checkExpiry(memory, lease?.view, resource.durationSeconds, now);
+  const waiters = sumWaiters(object.status?.waitersByReplica, memory.heartbeats, now);
   memory.heartbeats = waiters.heartbeats;
-  const names = namesKnown(object.status, memory.names);
-  const { status, changes } = statusOf({
+  const names = collectHolderNames(object.status, memory.names);
+  const { status, changes } = buildStatus({
     ...found,
     ...memory.observations,
     before: object.status,

@@ -1,21 +1,21 @@
 import { describe, expect, test } from "vitest";
 import { monoTime } from "../../core/time.ts";
-import { waitersOf } from "./status-mirror.ts";
+import { sumWaiters } from "./status-mirror.ts";
 
 describe("waiters", () => {
   const at = monoTime;
   test("sums the reports and requeues for when the oldest expires", () => {
-    const first = waitersOf({ r1: { count: 2, beat: 1 } }, new Map(), at(0));
+    const first = sumWaiters({ r1: { count: 2, beat: 1 } }, new Map(), at(0));
     const both = { r1: { count: 2, beat: 1 }, r2: { count: 1, beat: 7 } };
-    expect(waitersOf(both, first.heartbeats, at(10_000))).toMatchObject({
+    expect(sumWaiters(both, first.heartbeats, at(10_000))).toMatchObject({
       total: 3,
       byReplica: both,
       dueAt: 60_000,
     });
   });
   test("drops only reports that are unchanged for a minute", () => {
-    const first = waitersOf({ r1: { count: 2, beat: 1 }, r2: { count: 1, beat: 7 } }, new Map(), at(0));
-    const later = waitersOf(
+    const first = sumWaiters({ r1: { count: 2, beat: 1 }, r2: { count: 1, beat: 7 } }, new Map(), at(0));
+    const later = sumWaiters(
       { r1: { count: 2, beat: 1 }, r2: { count: 1, beat: 8 } },
       first.heartbeats,
       at(60_000),
@@ -24,8 +24,8 @@ describe("waiters", () => {
     expect(later.byReplica).not.toHaveProperty("r1");
   });
   test("forgets a report that its replica removed", () => {
-    const first = waitersOf({ r1: { count: 2, beat: 1 } }, new Map(), at(0));
-    expect(waitersOf(undefined, first.heartbeats, at(1))).toMatchObject({
+    const first = sumWaiters({ r1: { count: 2, beat: 1 } }, new Map(), at(0));
+    expect(sumWaiters(undefined, first.heartbeats, at(1))).toMatchObject({
       total: 0,
       heartbeats: new Map(),
       dueAt: undefined,

@@ -6,7 +6,7 @@ import { higher, noToken, parseToken, type Token } from "../../core/token.ts";
 import type { FencedLease } from "../../kube/leases.ts";
 
 /** Removes undefined fields, which the API server treats as absent. */
-export const present = <T extends object>(fields: T): T =>
+export const omitUndefined = <T extends object>(fields: T): T =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
 
 export type HolderMirror = NonNullable<FencedResourceStatus["holder"]>;
@@ -24,14 +24,14 @@ export const reportedExpired = (status: FencedResourceStatus | undefined, { view
   status?.holder?.token === grantedToken(view).toString();
 
 /** A holder's display name: its label, pod name or identity. */
-export const nameOf = (holder: Pick<HolderMirror, "identity" | "label" | "pod">): string =>
+export const holderDisplayName = (holder: Pick<HolderMirror, "identity" | "label" | "pod">): string =>
   holder.label ?? holder.pod ?? holder.identity;
 
 /** Display names of recent holders, by identity. */
 export type Names = ReadonlyMap<string, string>;
 
 /** Merges the names in the status with those in `seen`. The Lease stores only the current holder's name. */
-export const namesKnown = (before: FencedResourceStatus | undefined, seen: Names): Names => {
+export const collectHolderNames = (before: FencedResourceStatus | undefined, seen: Names): Names => {
   const pairs = (before?.transfers ?? []).flatMap(({ from, fromName, to, toName }) => [
     [from, fromName] as const,
     [to, toName] as const,
@@ -46,17 +46,17 @@ export const namesKnown = (before: FencedResourceStatus | undefined, seen: Names
 export const holderMirror = (lease: FencedLease | undefined, expired: boolean): HolderMirror | undefined => {
   const view = lease?.view;
   if (lease === undefined || view?.holder === undefined) return undefined;
-  const names = present({ identity: view.holder, ...view.note });
+  const names = omitUndefined({ identity: view.holder, ...view.note });
   return {
     ...names,
-    display: nameOf(names) + (expired ? expiredMark : ""),
+    display: holderDisplayName(names) + (expired ? expiredMark : ""),
     token: grantedToken(view).toString(),
     since: lease.object.spec.acquireTime ?? lease.object.spec.renewTime ?? "1970-01-01T00:00:00Z",
   };
 };
 
 /** Parses an optional token field of the status. */
-export const numberOf = (text: string | undefined): Token | undefined =>
+export const parseOptionalToken = (text: string | undefined): Token | undefined =>
   text === undefined ? undefined : parseToken(text);
 
 /** The highest granted token, which survives deletion of the Lease, and the sequence's last known ceiling. */
@@ -66,11 +66,11 @@ export const tokensMirror = (
   ceiling: Token | undefined,
 ): NonNullable<FencedResourceStatus["tokens"]> => {
   const granted = higher(
-    numberOf(before?.granted) ?? noToken,
+    parseOptionalToken(before?.granted) ?? noToken,
     lease === undefined ? noToken : grantedToken(lease.view),
   );
-  const top = ceiling ?? numberOf(before?.ceiling);
-  return present({
+  const top = ceiling ?? parseOptionalToken(before?.ceiling);
+  return omitUndefined({
     granted: granted === noToken ? undefined : granted.toString(),
     ceiling: top?.toString(),
   });
@@ -83,7 +83,7 @@ export interface Heartbeat {
 }
 
 /** Reports unchanged for this long are ignored. A replica with waiters refreshes its report much sooner. */
-const beatMs = 60_000;
+const reportTimeoutMs = 60_000;
 
 export interface WaiterCounts {
   total: number;
@@ -94,7 +94,7 @@ export interface WaiterCounts {
 }
 
 /** Sums the waiters in unexpired reports. */
-export const waitersOf = (
+export const sumWaiters = (
   reports: FencedResourceStatus["waitersByReplica"],
   known: ReadonlyMap<string, Heartbeat>,
   now: MonoTime,
@@ -105,10 +105,10 @@ export const waitersOf = (
     const before = known.get(replica);
     const beat = before?.report === report ? before : { report, since: now };
     waiters.heartbeats.set(replica, beat);
-    if (elapsed(beat.since, now) >= beatMs) continue;
+    if (elapsed(beat.since, now) >= reportTimeoutMs) continue;
     waiters.total += entry.count;
     waiters.byReplica[replica] = entry;
-    const due = after(beat.since, beatMs);
+    const due = after(beat.since, reportTimeoutMs);
     if (waiters.dueAt === undefined || due < waiters.dueAt) waiters.dueAt = due;
   }
   return waiters;

@@ -1,12 +1,18 @@
 /** Pure functions that build a resource's status from reconcile findings. */
 import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
-import { transfersOf } from "../../api/history.ts";
+import { listTransfers } from "../../api/history.ts";
 import type { Guarantee } from "../../core/resource.ts";
 import { noToken, type Token } from "../../core/token.ts";
 import type { FencedLease } from "../../kube/leases.ts";
-import { conditionsOf, type Findings } from "./conditions.ts";
-import { holderMirror, type Names, numberOf, present, tokensMirror } from "./status-mirror.ts";
-import { type OwnershipChange, changesSince, transfersAfter, withRefusals } from "./transfers.ts";
+import { buildConditions, type Findings } from "./conditions.ts";
+import {
+  holderMirror,
+  type Names,
+  parseOptionalToken,
+  omitUndefined,
+  tokensMirror,
+} from "./status-mirror.ts";
+import { type OwnershipChange, changesSince, transfersAfter, withRejections } from "./transfers.ts";
 
 export interface StatusInput {
   before: FencedResourceStatus | undefined;
@@ -36,30 +42,30 @@ export interface StatusResult {
   changes: OwnershipChange[];
 }
 
-export const statusOf = (found: StatusInput): StatusResult => {
+export const buildStatus = (found: StatusInput): StatusResult => {
   const { before, lease, now, mark } = found;
-  const transfers = transfersOf(before);
+  const transfers = listTransfers(before);
   const changes = changesSince(
     {
       holder: before?.holder,
-      granted: numberOf(before?.tokens?.granted) ?? noToken,
+      granted: parseOptionalToken(before?.tokens?.granted) ?? noToken,
       transfers,
       fresh: before?.tokens === undefined,
     },
     lease?.view,
   );
-  const all = withRefusals(
+  const all = withRejections(
     transfersAfter(transfers, changes, found.names, now, found.forcedBy),
     found.refusedStale,
   );
-  const boundary = present({
+  const boundary = omitUndefined({
     ...before?.boundary,
     grantedMark: mark?.toString() ?? before?.boundary?.grantedMark,
     verifiedTime: found.verified ? now : before?.boundary?.verifiedTime,
     refusedStaleTime: found.refusedStale > 0 ? now : before?.boundary?.refusedStaleTime,
   });
   const { byReplica, total } = found.waiters;
-  const status = present<FencedResourceStatus>({
+  const status = omitUndefined<FencedResourceStatus>({
     observedGeneration: found.generation,
     guarantee: found.guarantee,
     issuer: found.issuer,
@@ -70,7 +76,7 @@ export const statusOf = (found: StatusInput): StatusResult => {
     earlierTransfers: all.length > 10 ? all.slice(0, -10) : undefined,
     tokens: tokensMirror(before?.tokens, lease, found.ceiling),
     boundary: Object.keys(boundary).length === 0 ? undefined : boundary,
-    conditions: conditionsOf(
+    conditions: buildConditions(
       before?.conditions ?? [],
       found.findings,
       found.guarantee,

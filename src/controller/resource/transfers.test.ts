@@ -8,7 +8,7 @@ import {
   changesSince,
   type ReportedOwner,
   transfersAfter,
-  withRefusals,
+  withRejections,
 } from "./transfers.ts";
 
 const a = "user:a/1";
@@ -33,7 +33,7 @@ const lease = (holder: HolderId | undefined, token: bigint, ended: EndedAttempt[
   forced: undefined,
 });
 
-const told = (holder?: HolderId, token = "1", transfers: Transfer[] = []): ReportedOwner => ({
+const reportedOwner = (holder?: HolderId, token = "1", transfers: Transfer[] = []): ReportedOwner => ({
   holder: holder === undefined ? undefined : { identity: holder, token },
   granted: BigInt(token) as Token,
   transfers,
@@ -61,34 +61,39 @@ const listAfter = (transfers: Transfer[], changes: OwnershipChange[], time: stri
 
 describe("changes since the status was written", () => {
   const rows: [string, ReportedOwner, LeaseView | undefined, OwnershipChange[]][] = [
-    ["still no holder", told(), lease(undefined, 1n), []],
-    ["first grant", told(undefined, "0"), lease(a, 1n), [granted(a, 1n)]],
-    ["the same holder", told(a), lease(a, 1n), []],
-    ["the same holder under a newer token", told(a), lease(a, 9n), [granted(a, 9n)]],
+    ["still no holder", reportedOwner(), lease(undefined, 1n), []],
+    ["first grant", reportedOwner(undefined, "0"), lease(a, 1n), [granted(a, 1n)]],
+    ["the same holder", reportedOwner(a), lease(a, 1n), []],
+    ["the same holder under a newer token", reportedOwner(a), lease(a, 9n), [granted(a, 9n)]],
     [
       "released",
-      told(a),
+      reportedOwner(a),
       lease(undefined, 1n, [{ holder: a, reason: "released" }]),
       [ended(a, 1n, "Released")],
     ],
-    ["forced", told(a), lease(undefined, 1n, [{ holder: a, reason: "forced" }]), [ended(a, 1n, "Forced")]],
+    [
+      "forced",
+      reportedOwner(a),
+      lease(undefined, 1n, [{ holder: a, reason: "forced" }]),
+      [ended(a, 1n, "Forced")],
+    ],
     [
       "expired and taken",
-      told(a),
+      reportedOwner(a),
       lease(b, 2n, [{ holder: a, reason: "superseded" }]),
       [ended(a, 1n, "Expired"), granted(b, 2n)],
     ],
-    ["the Lease is gone", told(a), undefined, [ended(a, 1n, "Deleted")]],
+    ["the Lease is gone", reportedOwner(a), undefined, [ended(a, 1n, "Deleted")]],
     [
       "the Lease was recreated",
-      told(a),
+      reportedOwner(a),
       { ...lease(undefined, 0n), credit: undefined },
       [ended(a, 1n, "Deleted")],
     ],
-    ["recreated and granted", told(a), lease(b, 65n), [ended(a, 1n, "Deleted"), granted(b, 65n)]],
+    ["recreated and granted", reportedOwner(a), lease(b, 65n), [ended(a, 1n, "Deleted"), granted(b, 65n)]],
     [
       "infers an intermediate holder's token if there is no gap",
-      told(a),
+      reportedOwner(a),
       lease(c, 3n, [
         { holder: a, reason: "released" },
         { holder: b, reason: "forced" },
@@ -97,7 +102,7 @@ describe("changes since the status was written", () => {
     ],
     [
       "leaves an intermediate holder's token unknown if there is a gap",
-      told(a),
+      reportedOwner(a),
       lease(c, 70n, [
         { holder: a, reason: "released" },
         { holder: b, reason: "forced" },
@@ -106,7 +111,7 @@ describe("changes since the status was written", () => {
     ],
     [
       "an unobserved holder after a reported one",
-      told(undefined, "1", [{ token: "1", from: a, reason: "Released", time: "t" }]),
+      reportedOwner(undefined, "1", [{ token: "1", from: a, reason: "Released", time: "t" }]),
       lease(undefined, 2n, [
         { holder: a, reason: "released" },
         { holder: b, reason: "released" },
@@ -115,19 +120,19 @@ describe("changes since the status was written", () => {
     ],
     [
       "the first status ignores past holders",
-      { ...told(undefined, "0"), fresh: true },
+      { ...reportedOwner(undefined, "0"), fresh: true },
       lease(b, 2n, [{ holder: a, reason: "released" }]),
       [granted(b, 2n)],
     ],
     [
       "later statuses ignore holders that predate the first",
-      told(undefined, "2"),
+      reportedOwner(undefined, "2"),
       lease(undefined, 2n, [{ holder: a, reason: "released" }]),
       [],
     ],
     [
       "reports one holder per new token if no ended attempt is known",
-      told(undefined, "5"),
+      reportedOwner(undefined, "5"),
       lease(c, 7n, [
         { holder: a, reason: "released" },
         { holder: b, reason: "released" },
@@ -136,7 +141,7 @@ describe("changes since the status was written", () => {
     ],
     [
       "reports no end for a holder displaced by eight later ones",
-      told(a),
+      reportedOwner(a),
       lease(
         c,
         60n,
@@ -152,7 +157,7 @@ describe("changes since the status was written", () => {
     ],
     [
       "reports no grant if the token range is invalid",
-      told(undefined, "0"),
+      reportedOwner(undefined, "0"),
       { ...lease(a, 1n), credit: undefined },
       [],
     ],
@@ -191,9 +196,9 @@ describe("transfers", () => {
     });
   });
   test("attributes rejected writes to the latest grant", () => {
-    expect(withRefusals([first, open], 0)).toEqual([first, open]);
-    expect(withRefusals([], 2)).toEqual([]);
-    expect(withRefusals(withRefusals([first, open], 2), 3)).toEqual([{ ...first, refused: 5 }, open]);
+    expect(withRejections([first, open], 0)).toEqual([first, open]);
+    expect(withRejections([], 2)).toEqual([]);
+    expect(withRejections(withRejections([first, open], 2), 3)).toEqual([{ ...first, refused: 5 }, open]);
   });
   test("records a holder with an unknown token only as the source of a transfer", () => {
     expect(listAfter([], [ended(b, undefined, "Forced"), granted(c, 70n)], "t")).toEqual([

@@ -13,9 +13,9 @@
  * A transfer has no `to` until the next grant completes it.
  */
 import type { Transfer } from "../../api/fenced-resource.ts";
-import { type EndedAttempt, endedKept, grantedToken, type LeaseView } from "../../core/lease.ts";
+import { type EndedAttempt, maxEndedAttempts, grantedToken, type LeaseView } from "../../core/lease.ts";
 import { noToken, parseToken, type Token } from "../../core/token.ts";
-import { type Names, present } from "./status-mirror.ts";
+import { type Names, omitUndefined } from "./status-mirror.ts";
 
 export type EndReason = "Released" | "Expired" | "Forced" | "Deleted";
 
@@ -33,7 +33,7 @@ export interface ReportedOwner {
   fresh: boolean;
 }
 
-const transfersKept = 20;
+const maxTransfers = 20;
 
 export const endReason = (reason: EndedAttempt["reason"]): EndReason => {
   switch (reason) {
@@ -73,12 +73,15 @@ const endedSince = (
 };
 
 /** How the attempt in the status ended; undefined if it still holds the lease. */
-const endOf = (identity: string, lease: LeaseView | undefined): EndReason | "forgotten" | undefined => {
+const findEndReason = (
+  identity: string,
+  lease: LeaseView | undefined,
+): EndReason | "forgotten" | undefined => {
   if (lease?.holder === identity) return undefined;
   const ended = lease?.ended.find((past) => past.holder === identity);
   if (ended !== undefined) return endReason(ended.reason);
   // The attempt is not listed: either later attempts displaced it, or the Lease was recreated.
-  return lease !== undefined && lease.ended.length >= endedKept ? "forgotten" : "Deleted";
+  return lease !== undefined && lease.ended.length >= maxEndedAttempts ? "forgotten" : "Deleted";
 };
 
 /** The attempts from the holder in the status to the holder in the Lease, oldest first. */
@@ -92,7 +95,7 @@ const attemptsSince = (reported: ReportedOwner, lease: LeaseView | undefined): P
   if (lease?.holder !== undefined && lease.holder !== holder?.identity)
     newcomers.push({ holder: lease.holder, token: undefined, end: undefined });
   withTokens(newcomers, before, lease === undefined ? noToken : grantedToken(lease));
-  const end = holder === undefined ? undefined : endOf(holder.identity, lease);
+  const end = holder === undefined ? undefined : findEndReason(holder.identity, lease);
   if (holder === undefined || end === "forgotten") return newcomers;
   return [{ holder: holder.identity, token: parseToken(holder.token), end }, ...newcomers];
 };
@@ -129,7 +132,7 @@ export const changesSince = (reported: ReportedOwner, lease: LeaseView | undefin
 };
 
 const withNames = (transfer: Transfer, names: Names): Transfer =>
-  present({
+  omitUndefined({
     ...transfer,
     fromName: transfer.fromName ?? names.get(transfer.from ?? ""),
     toName: transfer.toName ?? names.get(transfer.to ?? ""),
@@ -170,16 +173,16 @@ export const transfersAfter = (
     else list.push({ token, to, reason: "Granted", time });
     unknown = undefined;
   }
-  return list.slice(-transfersKept).map((transfer) => withNames(transfer, names));
+  return list.slice(-maxTransfers).map((transfer) => withNames(transfer, names));
 };
 
-const countMost = 2_147_483_647;
+const maxCount = 2_147_483_647;
 
 /** Attributes the stale writes rejected since the last check to the latest grant. */
-export const withRefusals = (transfers: readonly Transfer[], refused: number): readonly Transfer[] => {
+export const withRejections = (transfers: readonly Transfer[], refused: number): readonly Transfer[] => {
   const at = transfers.findLastIndex(({ to }) => to !== undefined);
   const last = transfers[at];
   return refused === 0 || last === undefined
     ? transfers
-    : transfers.with(at, { ...last, refused: Math.min((last.refused ?? 0) + refused, countMost) });
+    : transfers.with(at, { ...last, refused: Math.min((last.refused ?? 0) + refused, maxCount) });
 };

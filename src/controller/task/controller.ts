@@ -15,7 +15,7 @@ import type { Random } from "../../runtime/clock.ts";
 import type { Metrics } from "../../runtime/metrics.ts";
 import { readTask } from "../../task-store/record.ts";
 import { recordPod } from "./pod-history.ts";
-import { reconcileTask, resourceOf, type TaskDeps } from "./reconcile.ts";
+import { reconcileTask, getTaskResource, type TaskDeps } from "./reconcile.ts";
 import { makeTaskMemory, type TaskMemory } from "./view.ts";
 
 export interface TaskControllerDeps extends TaskDeps {
@@ -29,7 +29,7 @@ export interface TaskControllerDeps extends TaskDeps {
 /** Concurrent reconciles. Each spends most of its time waiting for the API server. */
 const concurrency = 4;
 
-const taskOf = ({ metadata }: KubeObject): string =>
+const getTaskKey = ({ metadata }: KubeObject): string =>
   `${metadata.namespace}/${metadata.labels?.[taskLabel] ?? ""}`;
 
 /** Indexes watched objects by their task label. */
@@ -39,12 +39,12 @@ const makeTaskIndex = <T extends KubeObject>() => {
     of: (task: string): T[] => [...(known.get(task)?.values() ?? [])],
     note(change: Change<T>): void {
       const { object } = change;
-      const before = taskOf(change.type === "modified" ? change.previous : object);
+      const before = getTaskKey(change.type === "modified" ? change.previous : object);
       known.get(before)?.delete(object.metadata.name);
       if (known.get(before)?.size === 0) known.delete(before);
       if (change.type === "deleted") return;
-      const own = known.get(taskOf(object)) ?? new Map<string, T>();
-      known.set(taskOf(object), own.set(object.metadata.name, object));
+      const own = known.get(getTaskKey(object)) ?? new Map<string, T>();
+      known.set(getTaskKey(object), own.set(object.metadata.name, object));
     },
   };
 };
@@ -72,7 +72,7 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
       memories.delete(key);
       return {};
     }
-    const lease = observed.get(resourceOf(object));
+    const lease = observed.get(getTaskResource(object));
     return reconcileTask(
       deps,
       { object, jobs: index.jobs.of(key), pods: index.pods.of(key), lease },
@@ -98,11 +98,11 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
         onChange: (change) => add(note(change)),
       }),
     );
-  const countNone = (): void => {
+  const resetGauges = (): void => {
     for (const state of taskStates) metrics.tasks.set({ state }, 0);
     metrics.tasksStalled.set(0);
   };
-  countNone();
+  resetGauges();
   const count = ({ spec, status }: FencedTask, by: 1 | -1): void => {
     const task = readTask(status);
     metrics.tasks.inc({ state: task.state }, by);
@@ -116,13 +116,13 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
   const tasks = watch(fencedTaskKind, noteTask, false);
   const jobs = watch(jobKind, (change) => {
     index.jobs.note(change);
-    return taskOf(change.object);
+    return getTaskKey(change.object);
   });
   const pods = watch(attemptPodKind, (change) => {
     index.pods.note(change);
-    const memory = getMemory(taskOf(change.object));
+    const memory = getMemory(getTaskKey(change.object));
     memory.history = recordPod(memory.history, change.object, change.type === "deleted");
-    return taskOf(change.object);
+    return getTaskKey(change.object);
   });
 
   const watches = [tasks, jobs, pods];
@@ -133,5 +133,5 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
   for (const { metadata } of tasks.list()) add(keyOf(metadata));
   await Promise.all(running);
   await queue.drain(signal);
-  countNone();
+  resetGauges();
 };

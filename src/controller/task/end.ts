@@ -18,26 +18,26 @@
  */
 import { lostExitCode } from "../../api/agent-config.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
-import { type LeaseView, validCredit } from "../../core/lease.ts";
+import { type LeaseView, validTokenRange } from "../../core/lease.ts";
 import { agentContainer } from "../../core/pod-roles.ts";
 import { classifyPod } from "../../core/pod.ts";
 import { type InterruptedExitPolicy, resolveInterruptedExit } from "../../core/task-retry.ts";
 import type { AttemptEnd, TaskAttempt } from "../../core/task.ts";
 
 /** The state of one attempt's work. */
-export type SeenWork =
+export type WorkState =
   | { kind: "working"; started: boolean }
   | { kind: "exited" }
   | { kind: "done"; interruption?: string | undefined }
   | { kind: "failed"; reason: string }
   | { kind: "moved"; reason: string }
-  /** There is no pod, and no Job has counted one. `goesOn`: the Job exists and may start another pod. */
-  | { kind: "gone"; goesOn: boolean };
+  /** There is no pod, and no Job has counted one. `jobContinues`: the Job exists and may start another pod. */
+  | { kind: "gone"; jobContinues: boolean };
 
 /** An attempt's state according to the Lease. `expired`: still the holder, but not renewed for a full lease duration. */
-export type SeenRight = "held" | "expired" | "released" | "lost" | "forgotten";
+export type LeaseState = "held" | "expired" | "released" | "lost" | "forgotten";
 
-export type SeenEnd = Omit<AttemptEnd, "openEffects">;
+export type ObservedOutcome = Omit<AttemptEnd, "openEffects">;
 
 type JobState = "complete" | "failed" | "late" | "exhausted" | "unfinished";
 
@@ -87,7 +87,7 @@ const unsuccessfulPod = (
   pod: AttemptPod,
   job: JobState | undefined,
   interruption: string | undefined,
-): SeenWork => {
+): WorkState => {
   if (job === "exhausted" && (interruption ?? podDeleted) === podDeleted)
     return { kind: "failed", reason: "BackoffLimitExceeded" };
   if (interruption !== undefined) return { kind: "moved", reason: interruption };
@@ -101,7 +101,7 @@ const endedPod = (
   pod: AttemptPod,
   job: JobState | undefined,
   { uninterrupted, policy }: ExitContext,
-): SeenWork => {
+): WorkState => {
   if (hasLostLease(pod)) return { kind: "moved", reason: "LeaseLost" };
   // When the kubelet stops a pod itself, it sets a reason, and only after the containers have exited.
   const { phase, reason } = pod.status ?? {};
@@ -116,7 +116,7 @@ const endedPod = (
   return unsuccessfulPod(pod, job, interruption);
 };
 
-const withoutPod = (job: JobState | undefined): SeenWork => {
+const withoutPod = (job: JobState | undefined): WorkState => {
   switch (job) {
     case "complete":
       // The pod was deleted unobserved, possibly while the application was running.
@@ -129,15 +129,15 @@ const withoutPod = (job: JobState | undefined): SeenWork => {
       // A pod that failed on its own would still exist, so this one was deleted.
       return { kind: "moved", reason: "PodDeleted" };
     default:
-      return { kind: "gone", goesOn: job === "unfinished" };
+      return { kind: "gone", jobContinues: job === "unfinished" };
   }
 };
 
-export const workOf = (
+export const classifyWork = (
   pod: AttemptPod | undefined,
   job: JobObject | undefined,
   context: ExitContext,
-): SeenWork => {
+): WorkState => {
   const state = job === undefined ? undefined : jobState(job);
   if (pod === undefined) return withoutPod(state);
   if (isTerminal(pod)) return endedPod(pod, state, context);
@@ -145,12 +145,12 @@ export const workOf = (
   return outcome === undefined ? { kind: "working", started } : { kind: "exited" };
 };
 
-export const rightOf = (
+export const classifyLease = (
   lease: LeaseView | undefined,
   { owner, token }: NonNullable<TaskAttempt["held"]>,
   expired: boolean,
-): SeenRight => {
-  const credit = lease === undefined ? undefined : validCredit(lease);
+): LeaseState => {
+  const credit = lease === undefined ? undefined : validTokenRange(lease);
   if (lease === undefined || credit === undefined) return "forgotten";
   if (lease.holder === owner && credit.token === token) return expired ? "expired" : "held";
   const past = lease.ended.find(({ holder }) => holder === owner);
@@ -159,44 +159,48 @@ export const rightOf = (
 };
 
 /** How long to wait for the final report of an attempt that released its lease and has no running pod. */
-export const unseenMs = 10_000;
+export const finalReportGraceMs = 10_000;
 
 /**
  * Whether a live pod has no lease that could expire: it released the lease before its application started, or the Lease
  * no longer records the attempt.
  */
-export const isLeaseless = (work: SeenWork, right: SeenRight): boolean =>
-  work.kind === "working" && (right === "forgotten" || (!work.started && right === "released"));
+export const isLeaseless = (work: WorkState, leaseState: LeaseState): boolean =>
+  work.kind === "working" && (leaseState === "forgotten" || (!work.started && leaseState === "released"));
 
-const moved = (reason: string): SeenEnd => ({ outcome: "Moved", reason });
+const moved = (reason: string): ObservedOutcome => ({ outcome: "Moved", reason });
 
-/** `late` is the reason for an exceeded deadline. `rightMs` is how long the lease state has been unchanged. */
-export const endOf = (
-  work: SeenWork,
-  right: SeenRight,
-  { late, rightMs, policy }: { late: string | undefined; rightMs: number; policy: ExitContext["policy"] },
-): SeenEnd | undefined => {
+/** `late` is the reason for an exceeded deadline. `leaseStateMs` is how long the lease state has been unchanged. */
+export const determineOutcome = (
+  work: WorkState,
+  leaseState: LeaseState,
+  {
+    late,
+    leaseStateMs,
+    policy,
+  }: { late: string | undefined; leaseStateMs: number; policy: ExitContext["policy"] },
+): ObservedOutcome | undefined => {
   if (work.kind === "moved") return moved(work.reason);
-  if (right === "lost") return moved("LeaseLost");
+  if (leaseState === "lost") return moved("LeaseLost");
   switch (work.kind) {
     case "done":
-      if (right === "forgotten") return { outcome: "Unknown", reason: "LeaseForgotten" };
+      if (leaseState === "forgotten") return { outcome: "Unknown", reason: "LeaseForgotten" };
       return work.interruption === undefined
         ? { outcome: "Succeeded", reason: "Completed" }
         : resolveInterruptedExit(work.interruption, policy);
     case "exited":
-      return right === "expired" ? moved("LeaseExpired") : undefined;
+      return leaseState === "expired" ? moved("LeaseExpired") : undefined;
     case "failed":
       return { outcome: "Failed", reason: work.reason };
     case "working":
     case "gone":
-      if (right === "expired") return moved("LeaseExpired");
-      if (work.kind === "working" || right === "held") {
+      if (leaseState === "expired") return moved("LeaseExpired");
+      if (work.kind === "working" || leaseState === "held") {
         if (late !== undefined) return { outcome: "Failed", reason: late };
-        if (!isLeaseless(work, right) || rightMs < unseenMs) return undefined;
-        return moved(right === "forgotten" ? "LeaseLost" : "NotStarted");
+        if (!isLeaseless(work, leaseState) || leaseStateMs < finalReportGraceMs) return undefined;
+        return moved(leaseState === "forgotten" ? "LeaseLost" : "NotStarted");
       }
-      if (rightMs < unseenMs) return undefined;
-      return work.goesOn ? moved("PodDeleted") : { outcome: "Unknown", reason: "EndUnseen" };
+      if (leaseStateMs < finalReportGraceMs) return undefined;
+      return work.jobContinues ? moved("PodDeleted") : { outcome: "Unknown", reason: "EndUnseen" };
   }
 };

@@ -21,14 +21,14 @@ const decidedByTask: readonly string[] = [
   "ttlSecondsAfterFinished",
 ];
 
-type Fields = Readonly<Record<string, unknown>>;
+type JobFields = Readonly<Record<string, unknown>>;
 
 /** Treats a non-object as empty. The API server then reports the missing fields. */
-const fieldsOf = (value: unknown): Fields =>
-  typeof value === "object" && value !== null ? (value as Fields) : {};
+const asFields = (value: unknown): JobFields =>
+  typeof value === "object" && value !== null ? (value as JobFields) : {};
 
 /** The template's Job spec, whose deadline and TTL the task applies itself. */
-export const templateOf = ({ spec }: FencedTask): JobObject["spec"] =>
+export const readTemplateSpec = ({ spec }: FencedTask): JobObject["spec"] =>
   jobSchema.shape.spec.safeParse(spec.jobTemplate?.["spec"]).data ?? {};
 
 export const isOwned = ({ metadata }: JobObject, task: FencedTask): boolean =>
@@ -36,14 +36,14 @@ export const isOwned = ({ metadata }: JobObject, task: FencedTask): boolean =>
 
 export const attemptJob = ({ metadata, spec }: FencedTask, id: string): Draft<JobObject> => {
   const { namespace, name, uid } = metadata;
-  const job = fieldsOf(spec.jobTemplate);
-  const jobSpec = fieldsOf(job["spec"]);
-  const pod = fieldsOf(jobSpec["template"]);
-  const notes = (of: Fields, labels: Fields = {}, annotations: Fields = {}) => {
-    const own = fieldsOf(of["metadata"]);
+  const job = asFields(spec.jobTemplate);
+  const jobSpec = asFields(job["spec"]);
+  const pod = asFields(jobSpec["template"]);
+  const notes = (of: JobFields, labels: JobFields = {}, annotations: JobFields = {}) => {
+    const own = asFields(of["metadata"]);
     return {
-      labels: { ...fieldsOf(own["labels"]), ...labels, [taskLabel]: name } as Record<string, string>,
-      annotations: { ...fieldsOf(own["annotations"]), ...annotations } as Record<string, string>,
+      labels: { ...asFields(own["labels"]), ...labels, [taskLabel]: name } as Record<string, string>,
+      annotations: { ...asFields(own["annotations"]), ...annotations } as Record<string, string>,
     };
   };
   const decided = {
@@ -53,7 +53,7 @@ export const attemptJob = ({ metadata, spec }: FencedTask, id: string): Draft<Jo
     podReplacementPolicy: "Failed",
     template: {
       metadata: notes(pod, { [injectLabel]: "true" }, { [podAnnotations.resources]: spec.resource }),
-      spec: { ...fieldsOf(pod["spec"]), restartPolicy: "Never" },
+      spec: { ...asFields(pod["spec"]), restartPolicy: "Never" },
     },
   };
   const kept = Object.entries(jobSpec).filter(([field]) => !decidedByTask.includes(field));

@@ -93,7 +93,7 @@ interface Given extends Partial<Omit<TaskView, "object" | "task" | "since">> {
   since?: Partial<TaskView["since"]>;
 }
 
-const viewOf = ({ spec, deleted, task, since, ...rest }: Given): TaskView => ({
+const makeView = ({ spec, deleted, task, since, ...rest }: Given): TaskView => ({
   object: parseFencedTask({
     metadata: {
       name: "import",
@@ -109,14 +109,14 @@ const viewOf = ({ spec, deleted, task, since, ...rest }: Given): TaskView => ({
   pods: [],
   history: emptyPodHistory,
   hasLease: true,
-  right: "held",
-  since: { pod: 0, right: 0, held: 0, checkpoint: 0, job: 0, end: 0, ...since },
+  leaseState: "held",
+  since: { pod: 0, leaseState: 0, held: 0, checkpoint: 0, job: 0, end: 0, ...since },
   leaseMs: Infinity,
   pauseMs: 0,
   ...rest,
 });
 
-const textOf = (plan: TaskPlan): string => {
+const formatPlan = (plan: TaskPlan): string => {
   switch (plan.kind) {
     case "wait":
       return plan.ms === Infinity ? "wait" : `wait ${plan.ms}`;
@@ -162,16 +162,20 @@ describe("an attempt that holds the resource", () => {
     ],
     ["its app is about to start", { pods: [pod({})], task: { ...works, state: "Leased" } }, "wait"],
     ["exits 0", { pods: done }, "import-1 Succeeded: Completed"],
-    ["exits 0 and releases the lease", { pods: done, right: "released" }, "import-1 Succeeded: Completed"],
     [
-      "exits 0 after expiry without a takeover",
-      { pods: done, right: "expired" },
+      "exits 0 and releases the lease",
+      { pods: done, leaseState: "released" },
       "import-1 Succeeded: Completed",
     ],
-    ["exits 0 after a takeover", { pods: done, right: "lost" }, "import-1 Moved: LeaseLost"],
+    [
+      "exits 0 after expiry without a takeover",
+      { pods: done, leaseState: "expired" },
+      "import-1 Succeeded: Completed",
+    ],
+    ["exits 0 after a takeover", { pods: done, leaseState: "lost" }, "import-1 Moved: LeaseLost"],
     [
       "exits 0 and is not recorded in the Lease",
-      { pods: done, right: "forgotten" },
+      { pods: done, leaseState: "forgotten" },
       "import-1 Unknown: LeaseForgotten",
     ],
     [
@@ -181,11 +185,15 @@ describe("an attempt that holds the resource", () => {
     ],
     [
       "keeps running after its Lease was deleted",
-      { pods: [pod({ running: true })], right: "forgotten", since: { right: 10_000 } },
+      { pods: [pod({ running: true })], leaseState: "forgotten", since: { leaseState: 10_000 } },
       "import-1 Moved: LeaseLost",
     ],
     ["exits non-zero", { pods: failed }, "import-1 Failed: ExitCode"],
-    ["exits non-zero after losing the lease", { pods: failed, right: "lost" }, "import-1 Moved: LeaseLost"],
+    [
+      "exits non-zero after losing the lease",
+      { pods: failed, leaseState: "lost" },
+      "import-1 Moved: LeaseLost",
+    ],
     [
       "stopped because its agent lost the resource",
       { pods: [pod({ phase: "Failed", exit: 143, agent: lostExitCode })] },
@@ -206,17 +214,21 @@ describe("an attempt that holds the resource", () => {
       { pods: [pod({ phase: "Failed", reason: "NodeLost" })] },
       "import-1 Moved: NodeLost",
     ],
-    ["is running with an expired lease", { pods: running, right: "expired" }, "import-1 Moved: LeaseExpired"],
-    ["is running after losing the lease", { pods: running, right: "lost" }, "import-1 Moved: LeaseLost"],
-    ["released the lease and is still shutting down", { pods: running, right: "released" }, "wait"],
+    [
+      "is running with an expired lease",
+      { pods: running, leaseState: "expired" },
+      "import-1 Moved: LeaseExpired",
+    ],
+    ["is running after losing the lease", { pods: running, leaseState: "lost" }, "import-1 Moved: LeaseLost"],
+    ["released the lease and is still shutting down", { pods: running, leaseState: "released" }, "wait"],
     [
       "released the lease before its application started",
-      { pods: [pod({})], right: "released", since: { right: 10_000 } },
+      { pods: [pod({})], leaseState: "released", since: { leaseState: 10_000 } },
       "import-1 Moved: NotStarted",
     ],
     [
       "its pod is gone, its Job is Complete",
-      { jobs: [job("import-1", "Complete")], right: "released" },
+      { jobs: [job("import-1", "Complete")], leaseState: "released" },
       "import-1 Succeeded: Completed",
     ],
     [
@@ -236,15 +248,23 @@ describe("an attempt that holds the resource", () => {
     ],
     [
       "its pod is gone, its Job was suspended",
-      { jobs: [job("import-1", undefined, { suspend: true })], right: "released", since: { right: 10_000 } },
+      {
+        jobs: [job("import-1", undefined, { suspend: true })],
+        leaseState: "released",
+        since: { leaseState: 10_000 },
+      },
       "import-1 Moved: PodDeleted",
     ],
     ["has no pod or Job, but renews its lease", {}, "wait"],
-    ["has no pod or Job, and its lease expired", { right: "expired" }, "import-1 Moved: LeaseExpired"],
-    ["has no pod or Job shortly after releasing", { right: "released", since: { right: 4000 } }, "wait 6000"],
+    ["has no pod or Job, and its lease expired", { leaseState: "expired" }, "import-1 Moved: LeaseExpired"],
+    [
+      "has no pod or Job shortly after releasing",
+      { leaseState: "released", since: { leaseState: 4000 } },
+      "wait 6000",
+    ],
     [
       "has no pod or Job 10 s after releasing",
-      { right: "released", since: { right: 10_000 } },
+      { leaseState: "released", since: { leaseState: 10_000 } },
       "import-1 Unknown: EndUnseen",
     ],
     ["it was cancelled", { pods: running, jobs: [job("import-1")], task: cancelled }, "stop import-1 1"],
@@ -256,11 +276,11 @@ describe("an attempt that holds the resource", () => {
     ["it was cancelled, and has no Job", { task: cancelled }, "import-1 Moved: Cancelled, revoked"],
     [
       "it was cancelled, and has released the lease",
-      { task: cancelled, right: "released" },
+      { task: cancelled, leaseState: "released" },
       "import-1 Moved: Cancelled",
     ],
   ])("%s", (_name, given, plan) => {
-    expect(textOf(planTask(viewOf({ task: works, ...given })))).toBe(plan);
+    expect(formatPlan(planTask(makeView({ task: works, ...given })))).toBe(plan);
   });
 
   test.each<[string, object, Partial<TaskView["since"]>, string]>([
@@ -286,12 +306,12 @@ describe("an attempt that holds the resource", () => {
     ],
   ])("%s", (_name, spec, since, plan) => {
     const view = { task: works, pods: running, spec, since };
-    expect(textOf(planTask(viewOf({ ...view, jobs: [job("import-1")] })))).toBe(plan);
+    expect(formatPlan(planTask(makeView({ ...view, jobs: [job("import-1")] })))).toBe(plan);
   });
 
   test("revokes the lease after a deadline if there is no Job to stop", () => {
     const view = { task: works, spec: { progressDeadlineSeconds: 10 }, since: { checkpoint: 10_000 } };
-    expect(textOf(planTask(viewOf(view)))).toBe("import-1 Failed: ProgressDeadlineExceeded, revoked");
+    expect(formatPlan(planTask(makeView(view)))).toBe("import-1 Failed: ProgressDeadlineExceeded, revoked");
   });
 });
 
@@ -324,7 +344,7 @@ describe("an attempt that waits for the resource", () => {
     ["the task is suspended", { jobs, spec: { suspend: true } }, "import-1 Moved: Suspended"],
     ["the task has ended", { jobs, task: { ...waits, state: "Succeeded" } }, "import-1 Moved: NotNeeded"],
   ])("%s", (_name, given, plan) => {
-    expect(textOf(planTask(viewOf({ task: waits, ...given })))).toBe(plan);
+    expect(formatPlan(planTask(makeView({ task: waits, ...given })))).toBe(plan);
   });
 });
 
@@ -364,7 +384,7 @@ describe("the next attempt", () => {
       "wait",
     ],
   ])("%s", (_name, given, plan) => {
-    expect(textOf(planTask(viewOf(given)))).toBe(plan);
+    expect(formatPlan(planTask(makeView(given)))).toBe(plan);
   });
 });
 
@@ -414,7 +434,9 @@ describe("a Job whose attempt has ended", () => {
       "wait",
     ],
   ])("%s", (_name, given, plan) => {
-    expect(textOf(planTask(viewOf({ task: { attempts: [over("DeadlineExceeded")] }, ...given })))).toBe(plan);
+    expect(formatPlan(planTask(makeView({ task: { attempts: [over("DeadlineExceeded")] }, ...given })))).toBe(
+      plan,
+    );
   });
 });
 
@@ -425,5 +447,5 @@ test.each([
   const waiting = { reason: "CreateContainerConfigError", message: `volumeMount "${startGateVolume}"` };
   const gated = { ...pod({}), status: { containerStatuses: [{ name: "app", state: { waiting } }] } };
   const task = { state, attempts: [over("LeaseLost", "Moved")] };
-  expect(planTask(viewOf({ task, jobs: [job("import-1")], pods: [gated] })).kind).toBe(kind);
+  expect(planTask(makeView({ task, jobs: [job("import-1")], pods: [gated] })).kind).toBe(kind);
 });

@@ -27,7 +27,7 @@ import { assignRoles } from "../../core/pod-roles.ts";
 import { classifyPod, describePod } from "../../core/pod.ts";
 import { computeBackoffMs, withdrawalReasons } from "../../core/task-retry.ts";
 import {
-  attemptsKept,
+  maxRecordedAttempts,
   type Block,
   hasEnded,
   isWorking,
@@ -37,16 +37,16 @@ import {
 import type { Token } from "../../core/token.ts";
 import { needsRestore } from "../../task-store/backup.ts";
 import {
-  endOf,
+  determineOutcome,
   isLeaseless,
   jobState,
-  type SeenEnd,
-  type SeenRight,
-  type SeenWork,
-  unseenMs,
-  workOf,
+  type ObservedOutcome,
+  type LeaseState,
+  type WorkState,
+  finalReportGraceMs,
+  classifyWork,
 } from "./end.ts";
-import { isOwned, templateOf } from "./job.ts";
+import { isOwned, readTemplateSpec } from "./job.ts";
 import type { PodHistory } from "./pod-history.ts";
 
 export interface TaskView {
@@ -58,11 +58,11 @@ export interface TaskView {
   /** Every FencedResource has a Lease. */
   hasLease: boolean;
   /** The current attempt's state according to the Lease. */
-  right: SeenRight;
+  leaseState: LeaseState;
   /** Elapsed milliseconds on this process's monotonic clock. */
   since: {
     /** Since the lease state last changed. */
-    right: number;
+    leaseState: number;
     /** Since the current attempt acquired the resource. */
     held: number;
     checkpoint: number;
@@ -82,7 +82,7 @@ export interface TaskView {
 export type TaskPlan =
   | { kind: "wait"; ms: number }
   /** With `revokes`, the attempt's lease is force-released first. */
-  | { kind: "end"; attempt: TaskAttempt; end: SeenEnd; revokes?: boolean }
+  | { kind: "end"; attempt: TaskAttempt; end: ObservedOutcome; revokes?: boolean }
   | { kind: "working"; token: Token }
   | { kind: "stop" | "expire"; job: JobObject; change: { [field: string]: number } }
   | { kind: "attempt"; id: string }
@@ -93,30 +93,36 @@ export type TaskPlan =
 const wait = (ms = Infinity): TaskPlan => ({ kind: "wait", ms });
 
 /** This activeDeadlineSeconds value stops a Job immediately. Unlike deletion, it keeps the Job for inspection. */
-const overNow = 1;
+const immediateDeadlineSeconds = 1;
 const stop = (job: JobObject): TaskPlan => ({
   kind: "stop",
   job,
-  change: { activeDeadlineSeconds: overNow },
+  change: { activeDeadlineSeconds: immediateDeadlineSeconds },
 });
 
 /** Whether the Job is neither finished nor being stopped. */
 const isRunning = (job: JobObject): boolean =>
-  jobState(job) === "unfinished" && job.spec.activeDeadlineSeconds !== overNow;
+  jobState(job) === "unfinished" && job.spec.activeDeadlineSeconds !== immediateDeadlineSeconds;
 
 const left = (seconds = Infinity, passedMs: number): number => seconds * 1000 - passedMs;
 
 /** The time until the current attempt's earliest deadline, and the failure reason for exceeding it. */
-const deadlineOf = ({ object, since }: TaskView): { leftMs: number; late: string } => {
+const findDeadline = ({ object, since }: TaskView): { leftMs: number; late: string } => {
   const { spec } = object;
-  const active = left(spec.activeDeadlineSeconds ?? templateOf(object).activeDeadlineSeconds, since.held);
+  const active = left(
+    spec.activeDeadlineSeconds ?? readTemplateSpec(object).activeDeadlineSeconds,
+    since.held,
+  );
   const progress = left(spec.progressDeadlineSeconds, since.checkpoint);
   return active <= progress
     ? { leftMs: active, late: "DeadlineExceeded" }
     : { leftMs: progress, late: "ProgressDeadlineExceeded" };
 };
 
-export const podOf = ({ id, held }: TaskAttempt, pods: readonly AttemptPod[]): AttemptPod | undefined =>
+export const findAttemptPod = (
+  { id, held }: TaskAttempt,
+  pods: readonly AttemptPod[],
+): AttemptPod | undefined =>
   pods.findLast(({ metadata }) =>
     held === undefined
       ? metadata.labels?.[jobNameLabel] === id
@@ -145,7 +151,7 @@ interface OpenAttempt {
   attempt: TaskAttempt;
   job: JobObject | undefined;
   pod: AttemptPod | undefined;
-  work: SeenWork;
+  work: WorkState;
 }
 
 const findObstacle = (
@@ -200,7 +206,7 @@ const planTimeout = ({ object, since }: TaskView, { attempt, job, pod }: OpenAtt
 };
 
 const planWaiting = ({ object, task }: TaskView, { attempt, work }: OpenAttempt): TaskPlan => {
-  const end = (outcome: SeenEnd["outcome"], reason: string): TaskPlan => ({
+  const end = (outcome: ObservedOutcome["outcome"], reason: string): TaskPlan => ({
     kind: "end",
     attempt,
     end: { outcome, reason },
@@ -213,32 +219,40 @@ const planWaiting = ({ object, task }: TaskView, { attempt, work }: OpenAttempt)
 };
 
 const planHolding = (view: TaskView, { attempt, job, pod, work }: OpenAttempt, token: Token): TaskPlan => {
-  const { object, task, right, since } = view;
-  const isNamed = right === "held" || right === "expired";
+  const { object, task, leaseState, since } = view;
+  const isHolder = leaseState === "held" || leaseState === "expired";
   /** The attempt may still be running: stop its Job or revoke its lease first. */
-  const halt = (end: SeenEnd): TaskPlan =>
+  const halt = (end: ObservedOutcome): TaskPlan =>
     job !== undefined && isRunning(job)
       ? stop(job)
-      : { kind: "end", attempt, end, revokes: job === undefined && isNamed };
+      : { kind: "end", attempt, end, revokes: job === undefined && isHolder };
   if (!isWorking(task)) return halt({ outcome: "Moved", reason: "Cancelled" });
-  const { leftMs, late } = deadlineOf(view);
+  const { leftMs, late } = findDeadline(view);
   const policy = object.spec.onInterruptedExit;
-  const end = endOf(work, right, { late: leftMs <= 0 ? late : undefined, rightMs: since.right, policy });
+  const end = determineOutcome(work, leaseState, {
+    late: leftMs <= 0 ? late : undefined,
+    leaseStateMs: since.leaseState,
+    policy,
+  });
   if (end?.outcome === "Failed" && end.reason === late) return halt(end);
   if (end !== undefined)
     return { kind: "end", attempt, end: { ...end, reason: findStartFailure(pod) ?? end.reason } };
   if (task.state === "Leased" && work.kind === "working" && work.started) return { kind: "working", token };
   const quiet =
-    work.kind === "gone" || isLeaseless(work, right) ? Math.max(0, unseenMs - since.right) : Infinity;
-  return wait(Math.min(work.kind === "exited" ? Infinity : leftMs, right === "held" ? view.leaseMs : quiet));
+    work.kind === "gone" || isLeaseless(work, leaseState)
+      ? Math.max(0, finalReportGraceMs - since.leaseState)
+      : Infinity;
+  return wait(
+    Math.min(work.kind === "exited" ? Infinity : leftMs, leaseState === "held" ? view.leaseMs : quiet),
+  );
 };
 
 const planOpen = (view: TaskView, attempt: TaskAttempt): TaskPlan[] => {
   const { object, jobs, pods, history } = view;
   const { id, held } = attempt;
   const job = jobs.find(({ metadata }) => metadata.name === id);
-  const pod = podOf(attempt, held === undefined ? pods : [...history.deleted, ...pods]);
-  const work = workOf(pod, job, {
+  const pod = findAttemptPod(attempt, held === undefined ? pods : [...history.deleted, ...pods]);
+  const work = classifyWork(pod, job, {
     uninterrupted: history.uninterrupted,
     policy: object.spec.onInterruptedExit,
   });
@@ -264,8 +278,8 @@ const planNext = ({ object, task, jobs, pods, since, pauseMs }: TaskView): TaskP
   const own = jobs.filter((job) => isOwned(job, object));
   if (planned === undefined) {
     const last = task.attempts.at(-1);
-    const goesOn = own.some((job) => job.metadata.name === last?.id && isRunning(job));
-    if (goesOn && last !== undefined && podOf(last, pods) === undefined) return wait();
+    const jobContinues = own.some((job) => job.metadata.name === last?.id && isRunning(job));
+    if (jobContinues && last !== undefined && findAttemptPod(last, pods) === undefined) return wait();
     const first = task.attempts.length === 0 || task.reason === "Retried";
     const backoffMs = first ? 0 : computeBackoffMs(task, spec) - since.end;
     return backoffMs > 0 ? wait(backoffMs) : { kind: "attempt", id: nextId(object, task) };
@@ -284,12 +298,14 @@ const computeHeldSeconds = ({ attempts, decision }: Task, { metadata }: JobObjec
 
 /** A suspended Job ignores its deadline, and would run when it is resumed. */
 const ignoresStop = (job: JobObject): boolean =>
-  job.spec.suspend === true && job.spec.activeDeadlineSeconds === overNow && jobState(job) === "unfinished";
+  job.spec.suspend === true &&
+  job.spec.activeDeadlineSeconds === immediateDeadlineSeconds &&
+  jobState(job) === "unfinished";
 
 const planPruning = ({ object, task, jobs }: TaskView): TaskPlan => {
   // Compared by number, because a Job that is newer than this status is not listed in it either.
   const isOld = ({ metadata: { name } }: JobObject): boolean =>
-    Number(name.slice(object.metadata.name.length + 1)) <= task.attemptsStarted - attemptsKept &&
+    Number(name.slice(object.metadata.name.length + 1)) <= task.attemptsStarted - maxRecordedAttempts &&
     !task.attempts.some(({ id }) => id === name);
   const obsolete = jobs.filter(
     (job) =>
@@ -305,14 +321,14 @@ const planJobs = ({ object, task, jobs, pods }: TaskView): TaskPlan => {
     const last = task.attempts.findLast(({ id }) => id === job.metadata.name);
     if (last?.end === undefined) return false;
     if (last.held === undefined && withdrawalReasons.includes(last.end.reason)) return true;
-    const pod = podOf(last, pods);
+    const pod = findAttemptPod(last, pods);
     // An ended task accepts no further attempt, so the pod's start gate would never open.
     if (hasEnded(task) && pod !== undefined && classifyPod(pod).state === "Gated") return true;
     return isOwned(job, object) && findStartFailure(pod) !== undefined;
   };
   const running = jobs.find((job) => isRunning(job) && isUnwanted(job));
   if (running !== undefined) return stop(running);
-  const { ttlSecondsAfterFinished } = templateOf(object);
+  const { ttlSecondsAfterFinished } = readTemplateSpec(object);
   if (ttlSecondsAfterFinished === undefined || task.state === "NeedsReconciliation") return wait();
   const isOpen = ({ metadata }: JobObject) =>
     task.attempts.some(({ id, end }) => id === metadata.name && end === undefined);

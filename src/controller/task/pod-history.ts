@@ -1,7 +1,7 @@
 /** Facts about a task's pods that only the watch reveals, and a later read cannot. */
 import type { AttemptPod } from "../../api/k8s.ts";
 import { classifyPod } from "../../core/pod.ts";
-import { attemptsKept } from "../../core/task.ts";
+import { maxRecordedAttempts } from "../../core/task.ts";
 import { findInterruption, isTerminal } from "./end.ts";
 
 export interface PodHistory {
@@ -17,9 +17,9 @@ export const recordPod = (history: PodHistory, pod: AttemptPod, isDeleted: boole
   const { uninterrupted, deleted } = history;
   const { uid } = pod.metadata;
   if (isDeleted)
-    return isTerminal(pod) ? { ...history, deleted: [...deleted, pod].slice(-attemptsKept) } : history;
+    return isTerminal(pod) ? { ...history, deleted: [...deleted, pod].slice(-maxRecordedAttempts) } : history;
   const hasExited = classifyPod(pod).outcome !== undefined && findInterruption(pod) === undefined;
   return hasExited && !uninterrupted.includes(uid)
-    ? { ...history, uninterrupted: [...uninterrupted, uid].slice(-attemptsKept) }
+    ? { ...history, uninterrupted: [...uninterrupted, uid].slice(-maxRecordedAttempts) }
     : history;
 };

@@ -21,7 +21,7 @@ import type { TaskAnswer, Tasks } from "../../task-store/tasks.ts";
 import { annotateTask } from "./backup.ts";
 import { attemptJob, isOwned } from "./job.ts";
 import { planTask, type TaskPlan, type TaskView } from "./plan.ts";
-import { type ObservedLease, pausedJob, type SeenTask, type TaskMemory, viewOf } from "./view.ts";
+import { type ObservedLease, pausedJob, type TaskSnapshot, type TaskMemory, buildTaskView } from "./view.ts";
 
 export interface TaskDeps {
   client: Pick<KubeClient, "get" | "list" | "create" | "patch" | "remove">;
@@ -46,9 +46,9 @@ export interface TaskDeps {
 const pauseMs = { refused: 10_000, made: 5_000, max: 300_000 };
 
 /** Prevents an endless loop. A normal reconcile needs fewer steps. */
-const mostSteps = 10;
+const maxSteps = 10;
 
-export const resourceOf = ({ metadata, spec }: FencedTask): ResourceName => ({
+export const getTaskResource = ({ metadata, spec }: FencedTask): ResourceName => ({
   namespace: metadata.namespace,
   name: spec.resource,
 });
@@ -57,18 +57,18 @@ export const resourceOf = ({ metadata, spec }: FencedTask): ResourceName => ({
  * Reads the task, pods and Jobs in that order, so that a recorded attempt's pod was already created, and a missing pod
  * was already counted by its Job.
  */
-const look = async (
+const readSnapshot = async (
   { client, leases, observed }: TaskDeps,
   ref: ResourceName,
   signal: AbortSignal,
-): Promise<SeenTask | undefined> => {
+): Promise<TaskSnapshot | undefined> => {
   const found = await client.get(fencedTaskKind, ref, signal);
   if (found.outcome === "absent") return undefined;
   const { object } = found;
   const own = { namespace: ref.namespace, labelSelector: `${taskLabel}=${ref.name}` };
   const { items: pods } = await client.list(attemptPodKind, own, signal);
   const { items: jobs } = await client.list(jobKind, own, signal);
-  const resource = resourceOf(object);
+  const resource = getTaskResource(object);
   const lease = await leases.get(resource, signal);
   return { object, pods, jobs, lease: lease && observed.put(resource, lease) };
 };
@@ -113,8 +113,8 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
       if (task.refusal !== undefined) await send(input, { kind: "blocked", id, why: undefined });
       return;
     case "exists": {
-      const there = await client.get(jobKind, { namespace: object.metadata.namespace, name: id }, signal);
-      if (there.outcome === "absent" || isOwned(there.object, object)) return;
+      const existing = await client.get(jobKind, { namespace: object.metadata.namespace, name: id }, signal);
+      if (existing.outcome === "absent" || isOwned(existing.object, object)) return;
       await send(input, {
         kind: "ended",
         id,
@@ -148,7 +148,7 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
 const revoke = async ({ deps, object, lease, signal }: TaskStepInput, why: string): Promise<boolean> => {
   if (lease === undefined) return false;
   const { leases, observed, clock } = deps;
-  const resource = resourceOf(object);
+  const resource = getTaskResource(object);
   const { decision } = readTask(object.status);
   const reason =
     why === "Cancelled" && decision?.action === "cancel"
@@ -170,7 +170,7 @@ const readEvidence = async (input: TaskStepInput, { id, held }: TaskAttempt): Pr
     await send(input, { kind: "blocked", id, token: held.token, why });
     throw new Error(why.message);
   };
-  const resource = resourceOf(object);
+  const resource = getTaskResource(object);
   const activity = await deps.resources
     .activity(resource)
     .catch((error: unknown) => wait({ reason: "BoundaryUnreachable", message: messageOf(error) }));
@@ -226,35 +226,36 @@ const apply = async (input: TaskStepInput, plan: Exclude<TaskPlan, { kind: "wait
 };
 
 /** Retry interval after a failed checkpoint query. */
-const askAgainMs = 30_000;
+const checkpointRetryMs = 30_000;
 
 /** Queries transactional checkpoints, which are not in the status, before enforcing the progress deadline. */
 const withCheckpoint = async (view: TaskView, { resources }: TaskDeps): Promise<TaskView> => {
   const limit = view.object.spec.progressDeadlineSeconds;
   const { since } = view;
-  if (limit === undefined || view.right !== "held" || since.checkpoint < limit * 1000) return view;
+  if (limit === undefined || view.leaseState !== "held" || since.checkpoint < limit * 1000) return view;
   // While the query fails, only the progress deadline is postponed.
   const committed = await resources
-    .checkpointMs(resourceOf(view.object))
-    .catch(() => Math.max(0, limit * 1000 - askAgainMs));
+    .checkpointMs(getTaskResource(view.object))
+    .catch(() => Math.max(0, limit * 1000 - checkpointRetryMs));
   return { ...view, since: { ...since, checkpoint: Math.min(since.checkpoint, committed ?? Infinity) } };
 };
 
 /** Throws if the reconcile must be retried. */
 export const reconcileTask = async (
   deps: TaskDeps,
-  seen: SeenTask,
+  seen: TaskSnapshot,
   memory: TaskMemory,
   signal: AbortSignal,
 ): Promise<Reconciled> => {
-  const plan = async (of: SeenTask) => planTask(await withCheckpoint(viewOf(of, memory, deps.clock), deps));
+  const plan = async (of: TaskSnapshot) =>
+    planTask(await withCheckpoint(buildTaskView(of, memory, deps.clock), deps));
   let next = await plan(seen);
   let latest = seen.object;
   for (let steps = 0; next.kind !== "wait"; steps += 1) {
     const { metadata } = seen.object;
-    if (steps === mostSteps)
+    if (steps === maxSteps)
       throw new Error(`reconciling task ${keyOf(metadata)} did not converge after ${steps} steps`);
-    const now = await look(deps, metadata, signal);
+    const now = await readSnapshot(deps, metadata, signal);
     if (now === undefined) return {};
     next = await plan(now);
     const { object, lease } = now;

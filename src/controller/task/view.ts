@@ -8,8 +8,8 @@ import { type FencedLease, heldSeconds } from "../../kube/leases.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { parseMicroTime } from "../../runtime/microtime.ts";
 import { loadTask } from "../../task-store/backup.ts";
-import { rightOf } from "./end.ts";
-import { podOf, type TaskView } from "./plan.ts";
+import { classifyLease } from "./end.ts";
+import { findAttemptPod, type TaskView } from "./plan.ts";
 import { emptyPodHistory, type PodHistory } from "./pod-history.ts";
 
 /** A Lease and when it last changed. */
@@ -19,7 +19,7 @@ export interface ObservedLease {
 }
 
 /** A snapshot of a task and its related objects. */
-export interface SeenTask {
+export interface TaskSnapshot {
   object: FencedTask;
   jobs: readonly JobObject[];
   pods: readonly AttemptPod[];
@@ -29,7 +29,7 @@ export interface SeenTask {
 /** Per-task state kept in process memory between reconciles. */
 export interface TaskMemory {
   /** Last observed values and when each changed. */
-  stood: Map<string, { as: string; since: MonoTime }>;
+  lastObserved: Map<string, { as: string; since: MonoTime }>;
   /** Backoff for creating a Job, keyed by Job name and task generation. */
   paused: { job: string; until: MonoTime; delayMs: number } | undefined;
   history: PodHistory;
@@ -38,7 +38,7 @@ export interface TaskMemory {
 }
 
 export const makeTaskMemory = (): TaskMemory => ({
-  stood: new Map(),
+  lastObserved: new Map(),
   paused: undefined,
   history: emptyPodHistory,
 });
@@ -48,18 +48,18 @@ export const pausedJob = ({ metadata }: FencedTask, id: string): string => `${id
 const msBetween = (start: WallTime | undefined, end: WallTime | undefined): number =>
   start === undefined || end === undefined ? 0 : Number(end - start) / 1000;
 
-export const viewOf = (
-  { object, jobs, pods, lease }: SeenTask,
+export const buildTaskView = (
+  { object, jobs, pods, lease }: TaskSnapshot,
   memory: TaskMemory,
   clock: Clock,
 ): TaskView => {
   const now = clock.mono();
   /** How long a value has been unchanged. `recordedMs`, from stored timestamps, is used only on the first observation. */
-  const standsMs = (what: string, as: string, recordedMs = 0): number => {
-    const known = memory.stood.get(what);
+  const unchangedForMs = (what: string, as: string, recordedMs = 0): number => {
+    const known = memory.lastObserved.get(what);
     if (known?.as === as) return elapsed(known.since, now);
     const passedMs = known === undefined ? Math.max(0, recordedMs) : 0;
-    memory.stood.set(what, { as, since: after(now, -passedMs) });
+    memory.lastObserved.set(what, { as, since: after(now, -passedMs) });
     return passedMs;
   };
   const task = loadTask(object);
@@ -68,7 +68,7 @@ export const viewOf = (
   const heldMs = lease === undefined ? 0 : heldSeconds(lease.lease, clock.wall()) * 1000;
   // Measured from the lease expiry stored with the last checkpoint: up to one lease duration late, but never early.
   const acquired = parseMicroTime(lease?.lease.object.spec.acquireTime ?? "");
-  const spokeMs = heldMs - msBetween(acquired, task.leaseEnds);
+  const checkpointAgeMs = heldMs - msBetween(acquired, task.leaseEnds);
   const leaseMs =
     lease === undefined
       ? Infinity
@@ -80,13 +80,13 @@ export const viewOf = (
             fenced: true,
           }),
         );
-  const right = held === undefined ? "forgotten" : rightOf(lease?.lease.view, held, leaseMs <= 0);
+  const leaseState = held === undefined ? "forgotten" : classifyLease(lease?.lease.view, held, leaseMs <= 0);
   const ended = task.attempts.findLast(({ end }) => end !== undefined);
   const { paused } = memory;
   const planned = task.attempts.find(({ end }) => end === undefined)?.id ?? "";
   const job = jobs.find(({ metadata }) => metadata.name === planned);
   const podStates = task.attempts
-    .flatMap((attempt) => (attempt.end === undefined ? (podOf(attempt, pods) ?? []) : []))
+    .flatMap((attempt) => (attempt.end === undefined ? (findAttemptPod(attempt, pods) ?? []) : []))
     .map((pod) => `${pod.metadata.uid} ${classifyPod(pod).state}`);
   return {
     object,
@@ -95,14 +95,22 @@ export const viewOf = (
     pods,
     history: memory.history,
     hasLease: lease !== undefined,
-    right,
+    leaseState,
     since: {
-      pod: standsMs("pod", podStates.join()),
-      right: standsMs("right", `${held?.token} ${right}`),
-      held: standsMs("held", `${held?.token}`, heldMs),
-      checkpoint: standsMs("checkpoint", `${held?.token} ${task.checkpoint?.sequence}`, spokeMs),
-      job: standsMs("job", `${job?.metadata.uid} ${job?.spec.suspend} ${pods.length}`),
-      end: standsMs("end", `${ended?.id} ${ended?.held?.token}`, msBetween(ended?.end?.time, clock.wall())),
+      pod: unchangedForMs("pod", podStates.join()),
+      leaseState: unchangedForMs("right", `${held?.token} ${leaseState}`),
+      held: unchangedForMs("held", `${held?.token}`, heldMs),
+      checkpoint: unchangedForMs(
+        "checkpoint",
+        `${held?.token} ${task.checkpoint?.sequence}`,
+        checkpointAgeMs,
+      ),
+      job: unchangedForMs("job", `${job?.metadata.uid} ${job?.spec.suspend} ${pods.length}`),
+      end: unchangedForMs(
+        "end",
+        `${ended?.id} ${ended?.held?.token}`,
+        msBetween(ended?.end?.time, clock.wall()),
+      ),
     },
     leaseMs,
     pauseMs: paused?.job === pausedJob(object, planned) ? elapsed(now, paused.until) : 0,

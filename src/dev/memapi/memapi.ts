@@ -6,7 +6,7 @@
  * checks that it behaves like the real API server.
  */
 import { TransportError } from "../../kube/errors.ts";
-import type { HttpAnswer, HttpRequest, Transport } from "../../kube/types.ts";
+import type { KubeHttpResponse, HttpRequest, Transport } from "../../kube/types.ts";
 import type { Clock, Random } from "../../runtime/clock.ts";
 import { type Address, readAddress } from "./address.ts";
 import { type Commit, makeHistory, type Snapshot } from "./history.ts";
@@ -17,7 +17,7 @@ import { ApiFailure, failed, json } from "./status.ts";
 import { makeWatchStreams } from "./watches.ts";
 
 /** A recorded request. `code` is its response status, or "none". */
-export interface SeenRequest {
+export interface RecordedRequest {
   client: string;
   verb: string;
   /** Plural, with the subresource: `fencedsequences/status`. */
@@ -27,14 +27,14 @@ export interface SeenRequest {
 }
 
 /** Intercepts a request and decides whether and when it is served. */
-export type Fault = (serve: () => Promise<HttpAnswer>) => Promise<HttpAnswer>;
+export type Fault = (serve: () => Promise<KubeHttpResponse>) => Promise<KubeHttpResponse>;
 
 /** Selects the requests that a fault applies to. Omitted fields match everything. */
 export interface Match {
   client?: string;
   verb?: string;
   resource?: string;
-  when?: (seen: SeenRequest) => boolean;
+  when?: (seen: RecordedRequest) => boolean;
 }
 
 export interface MemTransport extends Transport {
@@ -49,7 +49,7 @@ const version = { major: "1", minor: "35", gitVersion: "v1.35.4" };
 /** Client-side request timeout. */
 const timeoutMs = 10_000;
 
-const matches = (match: Match, seen: SeenRequest): boolean =>
+const matches = (match: Match, seen: RecordedRequest): boolean =>
   (match.client ?? seen.client) === seen.client &&
   (match.verb ?? seen.verb) === seen.verb &&
   (match.resource ?? seen.resource) === seen.resource &&
@@ -57,13 +57,16 @@ const matches = (match: Match, seen: SeenRequest): boolean =>
 
 const isNamed = (at: Address): at is NamedAddress => at.name !== undefined;
 
-const gone = () => new TransportError(true, "unreachable", "request timed out");
+const timeoutError = () => new TransportError(true, "unreachable", "request timed out");
 
 /** Stops waiting when `signal` is aborted. The request itself continues. */
-const patiently = async (work: Promise<HttpAnswer>, signal: AbortSignal | undefined): Promise<HttpAnswer> => {
+const raceAbort = async (
+  work: Promise<KubeHttpResponse>,
+  signal: AbortSignal | undefined,
+): Promise<KubeHttpResponse> => {
   if (signal === undefined) return work;
   const given = Promise.withResolvers<never>();
-  const abort = () => given.reject(gone());
+  const abort = () => given.reject(timeoutError());
   signal.addEventListener("abort", abort);
   try {
     return await Promise.race([work, given.promise]);
@@ -76,14 +79,14 @@ export const makeMemApi = ({
   clock,
   random,
   onCommit,
-  remembers = true,
+  recordRequests: remembers = true,
 }: {
   clock: Clock;
   random: Random;
   /** Called for every committed change, before watches are notified. */
   onCommit?: (commit: Commit) => void;
   /** Records every request. Disable it in a long-running server to bound memory. */
-  remembers?: boolean;
+  recordRequests?: boolean;
 }) => {
   const history = makeHistory();
   const watches = makeWatchStreams({ history, clock, random });
@@ -93,11 +96,11 @@ export const makeMemApi = ({
   };
   const registry = makeRegistry({ history, clock, random, committed });
   const reviews = makeReviews();
-  const seen: SeenRequest[] = [];
+  const seen: RecordedRequest[] = [];
   const faults = new Set<{ match: Match; fault: Fault; left: number }>();
   let down = false;
 
-  const serveNamed = (at: NamedAddress, request: HttpRequest): HttpAnswer => {
+  const serveNamed = (at: NamedAddress, request: HttpRequest): KubeHttpResponse => {
     const { body, contentType } = request;
     switch (request.method) {
       case "GET":
@@ -113,7 +116,7 @@ export const makeMemApi = ({
     }
   };
 
-  const serve = async (request: HttpRequest): Promise<HttpAnswer> => {
+  const serve = async (request: HttpRequest): Promise<KubeHttpResponse> => {
     try {
       if (request.path === "/version") return json(200, version);
       const plural = request.path.split("/").at(-1) ?? "";
@@ -130,7 +133,7 @@ export const makeMemApi = ({
     }
   };
 
-  const faultOf = (entry: SeenRequest): Fault | undefined => {
+  const takeFault = (entry: RecordedRequest): Fault | undefined => {
     for (const planned of faults) {
       if (!matches(planned.match, entry)) continue;
       planned.left -= 1;
@@ -143,25 +146,29 @@ export const makeMemApi = ({
   const transport = ({ name }: { name: string }): MemTransport => {
     let cut = false;
 
-    const note = (request: HttpRequest): SeenRequest => {
+    const note = (request: HttpRequest): RecordedRequest => {
       const entry = { client: name, verb: request.verb, resource: request.resource, request, code: "none" };
       if (remembers) seen.push(entry);
       return entry;
     };
 
     /** Serves the request, applying any injected fault. */
-    const through = async (entry: SeenRequest, served: () => Promise<HttpAnswer>, signal?: AbortSignal) => {
+    const dispatch = async (
+      entry: RecordedRequest,
+      served: () => Promise<KubeHttpResponse>,
+      signal?: AbortSignal,
+    ) => {
       if (signal?.aborted === true)
         throw new TransportError(false, "unreachable", "request aborted before it was sent");
       if (down) throw new TransportError(false, "unreachable", "connection refused (ECONNREFUSED)");
       if (cut) {
         await clock.sleep(timeoutMs, signal).catch(() => {});
-        throw gone();
+        throw timeoutError();
       }
-      const fault = faultOf(entry);
+      const fault = takeFault(entry);
       const work = fault === undefined ? served() : fault(served);
       work.catch(() => {});
-      const answer = await patiently(work, signal);
+      const answer = await raceAbort(work, signal);
       entry.code = String(answer.status);
       return answer;
     };
@@ -169,7 +176,7 @@ export const makeMemApi = ({
     return {
       source: `client ${name}`,
       async request(request, signal) {
-        return through(note(request), () => serve(request), signal);
+        return dispatch(note(request), () => serve(request), signal);
       },
       async open(request, signal) {
         const entry = note(request);
@@ -177,7 +184,7 @@ export const makeMemApi = ({
           readAddress(request.path);
           return json(200, "");
         };
-        const answer = await through(entry, accepted, signal);
+        const answer = await dispatch(entry, accepted, signal);
         if (answer.status !== 200) return { ...answer, lines: (async function* () {})() };
         return watches.watch(readAddress(request.path), name, signal);
       },
@@ -236,5 +243,5 @@ export const makeMemApi = ({
 
 export type MemApi = ReturnType<typeof makeMemApi>;
 
-const toAnswer = ({ status, object }: { status: number; object: unknown }): HttpAnswer =>
+const toAnswer = ({ status, object }: { status: number; object: unknown }): KubeHttpResponse =>
   json(status, object);

@@ -37,17 +37,17 @@ export interface StoredAnswer {
 const sweepMs = 1_000;
 
 const groupOf = ({ apiVersion }: Resource) => apiVersion.split("/").slice(0, -1).join("");
-const titleOf = (resource: Resource) =>
+const qualifiedName = (resource: Resource) =>
   groupOf(resource) === "" ? resource.plural : `${resource.plural}.${groupOf(resource)}`;
 
 const conflict = ({ resource, name }: NamedAddress, why: string) =>
-  new ApiFailure("Conflict", `Operation cannot be fulfilled on ${titleOf(resource)} "${name}": ${why}`);
+  new ApiFailure("Conflict", `Operation cannot be fulfilled on ${qualifiedName(resource)} "${name}": ${why}`);
 const precondition = (at: NamedAddress, what: string, sent: string, found: string) =>
   conflict(at, `Precondition failed: ${what} in precondition: ${sent}, ${what} in object meta: ${found}`);
 const invalid = ({ resource, name }: Pick<NamedAddress, "resource" | "name">, problem: string) =>
   new ApiFailure("Invalid", `${resource.kind} "${name}" is invalid: ${problem}`);
 const notFound = ({ resource, name }: NamedAddress) =>
-  new ApiFailure("NotFound", `${titleOf(resource)} "${name}" not found`);
+  new ApiFailure("NotFound", `${qualifiedName(resource)} "${name}" not found`);
 
 export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps) => {
   const seconds = () => `${formatMicroTime(clock.wall()).slice(0, 19)}Z`;
@@ -79,12 +79,12 @@ export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps
     if (phase === "Terminating")
       throw new ApiFailure(
         "Forbidden",
-        `${titleOf(resource)} is forbidden: unable to create new content in namespace ${namespace} because it is being terminated`,
+        `${qualifiedName(resource)} is forbidden: unable to create new content in namespace ${namespace} because it is being terminated`,
         { causes: [{ reason: "NamespaceTerminating" }] },
       );
   };
 
-  const fresh = (at: NamedAddress, sent: SentObject): Stored => {
+  const buildNewObject = (at: NamedAddress, sent: SentObject): Stored => {
     checkNamespace(at);
     const { labels, annotations, finalizers, ownerReferences } = sent.metadata;
     const object = at.resource.admit({
@@ -117,9 +117,9 @@ export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps
     const named = { ...at, name };
     if (resourceVersion !== undefined)
       throw new ApiFailure("InternalError", "resourceVersion should not be set on objects to be created");
-    const object = fresh(named, sent);
+    const object = buildNewObject(named, sent);
     if (find(named) !== undefined)
-      throw new ApiFailure("AlreadyExists", `${titleOf(at.resource)} "${name}" already exists`);
+      throw new ApiFailure("AlreadyExists", `${qualifiedName(at.resource)} "${name}" already exists`);
     return { status: 201, object: at.query.get("dryRun") === "All" ? object : commit(named, object) };
   };
 
@@ -132,7 +132,7 @@ export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps
     if (uid !== undefined && uid !== before?.metadata.uid)
       throw precondition(at, "UID", uid, before?.metadata.uid ?? "");
     if (before !== undefined) return change(at, before, sent);
-    return { status: 201, object: commit(at, fresh(at, sent)) };
+    return { status: 201, object: commit(at, buildNewObject(at, sent)) };
   };
 
   const patch = (
@@ -155,9 +155,14 @@ export const makeRegistry = ({ history, clock, random, committed }: RegistryDeps
   };
 
   /** The last argument skips the resourceVersion check, for patches that specify none. */
-  const change = (at: NamedAddress, before: Stored, sent: SentObject, blind = false): StoredAnswer => {
+  const change = (
+    at: NamedAddress,
+    before: Stored,
+    sent: SentObject,
+    unconditional = false,
+  ): StoredAnswer => {
     const { resourceVersion, uid } = sent.metadata;
-    if (!blind) {
+    if (!unconditional) {
       if (resourceVersion === undefined && !at.resource.unconditionalUpdate)
         throw invalid(at, "metadata.resourceVersion: Invalid value: 0: must be specified for an update");
       if (resourceVersion !== undefined && resourceVersion !== before.metadata.resourceVersion)

@@ -27,15 +27,16 @@ const accessSpec = z.object({
 
 export const makeReviews = () => {
   const users = new Map<string, ReviewUser>();
-  const rights = new Set<string>();
+  const permissions = new Set<string>();
 
   return {
     /** Registers a bearer token for `user`. */
     login: (bearer: string, user: ReviewUser) => void users.set(bearer, user),
     logout: (bearer: string) => void users.delete(bearer),
     /** Permits `verb` on the Fenceline object `namespace/name`, or on `*`. */
-    allow: (username: string, verb: string, on: string) => void rights.add(`${username} ${verb} ${on}`),
-    forbid: (username: string, verb: string, on: string) => void rights.delete(`${username} ${verb} ${on}`),
+    allow: (username: string, verb: string, on: string) => void permissions.add(`${username} ${verb} ${on}`),
+    forbid: (username: string, verb: string, on: string) =>
+      void permissions.delete(`${username} ${verb} ${on}`),
 
     answer(plural: string, body: Record<string, unknown>): unknown {
       if (plural === "tokenreviews") {
@@ -52,7 +53,7 @@ export const makeReviews = () => {
       }
       const { user, resourceAttributes } = accessSpec.parse(body).spec;
       const { verb, namespace, name } = resourceAttributes;
-      const allowed = [`${namespace}/${name}`, "*"].some((on) => rights.has(`${user} ${verb} ${on}`));
+      const allowed = [`${namespace}/${name}`, "*"].some((on) => permissions.has(`${user} ${verb} ${on}`));
       return { ...body, status: { allowed } };
     },
   };

@@ -1,5 +1,5 @@
 /** API server error responses: `Status` bodies with machine-readable reasons. */
-import type { HttpAnswer } from "../../kube/types.ts";
+import type { KubeHttpResponse } from "../../kube/types.ts";
 
 const codes = {
   BadRequest: 400,
@@ -49,14 +49,22 @@ export const statusBody = (reason: Reason, message: string, extras: StatusExtras
   ...(Object.keys(extras).length > 0 && { details: extras }),
 });
 
-export const json = (status: number, body: unknown, headers: Record<string, string> = {}): HttpAnswer => ({
+export const json = (
+  status: number,
+  body: unknown,
+  headers: Record<string, string> = {},
+): KubeHttpResponse => ({
   status,
   headers: { "content-type": "application/json", ...headers },
   body: JSON.stringify(body),
 });
 
 /** Builds an error response. */
-export const failed = (reason: Reason, message: string = reason, extras: StatusExtras = {}): HttpAnswer =>
+export const failed = (
+  reason: Reason,
+  message: string = reason,
+  extras: StatusExtras = {},
+): KubeHttpResponse =>
   json(
     codes[reason],
     statusBody(reason, message, extras),

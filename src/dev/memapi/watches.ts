@@ -1,6 +1,6 @@
 /** Lists and watches: consistent pagination, ordered events, bookmarks and expired revisions. */
 import type { Clock, Random } from "../../runtime/clock.ts";
-import type { WatchAnswer } from "../../kube/types.ts";
+import type { WatchResponse } from "../../kube/types.ts";
 import { TransportError } from "../../kube/errors.ts";
 import { type Address, selector, tableOf } from "./address.ts";
 import type { Commit, History } from "./history.ts";
@@ -16,16 +16,17 @@ interface OpenWatch {
   from: number;
   lines: Lines;
   /** The connection is half-open and silently drops events. */
-  deaf: boolean;
+  halfOpen: boolean;
 }
 
 /** Bookmarks come about once a minute, and before the end of a watch. */
 const bookmarkMs = 60_000;
 const lastBookmarkMs = 2_000;
 
-const tooOld = (asked: number, oldest: number) => `too old resource version: ${asked} (${oldest})`;
+const tooOld = (requestedVersion: number, oldest: number) =>
+  `too old resource version: ${requestedVersion} (${oldest})`;
 
-const eventOf = (
+const toWatchEvent = (
   { before, now, last }: Commit,
   shows: OpenWatch["shows"],
 ): { type: string; object: Stored } | undefined => {
@@ -51,7 +52,7 @@ export const makeWatchStreams = ({
   /** Caches the serialized event across watchers. */
   let last: { object: unknown; type: string; line: string } | undefined;
   const send = (watch: OpenWatch, { type, object }: { type: string; object: unknown }) => {
-    if (watch.deaf) return;
+    if (watch.halfOpen) return;
     if (last === undefined || last.object !== object || last.type !== type)
       last = { object, type, line: JSON.stringify({ type, object }) };
     watch.lines.push(last.line);
@@ -69,19 +70,19 @@ export const makeWatchStreams = ({
     const shows = selector(at);
     const token = query.get("continue") ?? "";
     const [from, start] = token === "" ? [undefined, ""] : readContinue(token);
-    const asked = Number(query.get("resourceVersion") ?? 0);
-    if (asked > history.revision()) {
+    const requestedVersion = Number(query.get("resourceVersion") ?? 0);
+    if (requestedVersion > history.revision()) {
       await clock.sleep(3_000);
       throw new ApiFailure(
         "Timeout",
-        `Too large resource version: ${asked}, current: ${history.revision()}`,
+        `Too large resource version: ${requestedVersion}, current: ${history.revision()}`,
         {
           retryAfterSeconds: 1,
           causes: [{ reason: "ResourceVersionTooLarge" }],
         },
       );
     }
-    const exact = query.get("resourceVersionMatch") === "Exact" ? asked : undefined;
+    const exact = query.get("resourceVersionMatch") === "Exact" ? requestedVersion : undefined;
     const revision = from ?? exact ?? history.revision();
     if (revision < history.compacted())
       throw new ApiFailure(
@@ -108,20 +109,20 @@ export const makeWatchStreams = ({
     };
   };
 
-  const watch = (at: Address, client: string, signal: AbortSignal): WatchAnswer => {
+  const watch = (at: Address, client: string, signal: AbortSignal): WatchResponse => {
     const { query, resource } = at;
     const table = tableOf(resource);
     const lines = makeLines();
-    const asked = query.get("resourceVersion") ?? "";
+    const requestedVersion = query.get("resourceVersion") ?? "";
     const entry: OpenWatch = {
       client,
       table,
       shows: selector(at),
-      from: Number(asked),
+      from: Number(requestedVersion),
       lines,
-      deaf: false,
+      halfOpen: false,
     };
-    if (asked === "" || asked === "0") {
+    if (requestedVersion === "" || requestedVersion === "0") {
       entry.from = history.revision();
       for (const object of history.list(table))
         if (entry.shows(object)) send(entry, { type: "ADDED", object });
@@ -132,7 +133,7 @@ export const makeWatchStreams = ({
     }
     open.add(entry);
     for (const past of history.since(table, entry.from)) {
-      const event = eventOf(past, entry.shows);
+      const event = toWatchEvent(past, entry.shows);
       if (event !== undefined) send(entry, event);
     }
     const timers = new Map<string, () => void>();
@@ -151,7 +152,7 @@ export const makeWatchStreams = ({
     timers.set(
       "end",
       clock.timer(seconds * 1000, () => {
-        if (!entry.deaf) lines.end();
+        if (!entry.halfOpen) lines.end();
       }),
     );
     const abort = () => lines.end(new TransportError(true, "unreachable", "the watch was aborted"));
@@ -174,7 +175,7 @@ export const makeWatchStreams = ({
     committed(commit: Commit) {
       for (const entry of open) {
         if (entry.table !== commit.resource || commit.revision <= entry.from) continue;
-        const event = eventOf(commit, entry.shows);
+        const event = toWatchEvent(commit, entry.shows);
         if (event !== undefined) send(entry, event);
       }
     },
@@ -187,7 +188,7 @@ export const makeWatchStreams = ({
     },
     /** Makes watch connections half-open, optionally only for the resource `plural`. */
     silence(client?: string, plural = "") {
-      for (const entry of of(client)) entry.deaf ||= entry.table.startsWith(plural);
+      for (const entry of of(client)) entry.halfOpen ||= entry.table.startsWith(plural);
     },
     /** Injects an arbitrary event, such as a malformed one or an ERROR. */
     say(event: { type: string; object: unknown }, client?: string) {

@@ -37,7 +37,7 @@ export interface Credentials {
   /** Drops everything cached, after a 401. */
   forget(): void;
   /** The likely cause of a 401, for its error message. */
-  complaint(): string;
+  explainUnauthorized(): string;
 }
 
 export interface KubeAuthSource {
@@ -151,7 +151,7 @@ export const makeCredentials = (source: KubeAuthSource): Credentials => {
       cached = undefined;
       plugin?.forget();
     },
-    complaint() {
+    explainUnauthorized() {
       const cert = cached?.credential.tls.cert;
       const expiry = cert === undefined ? undefined : new X509Certificate(cert).validToDate;
       if (expiry !== undefined && BigInt(expiry.getTime()) * 1000n < clock.wall())

@@ -1,7 +1,7 @@
 /** Loads @kubernetes/client-node, which is slow from source. Import this module dynamically. */
 import type { RequestOptions } from "node:https";
 import { type Cluster, KubeConfig, type User } from "@kubernetes/client-node";
-import { machineAuthorities } from "../../runtime/tls/authorities.ts";
+import { systemCaCertificates } from "../../runtime/tls/authorities.ts";
 import type { Headers } from "./credentials.ts";
 
 const connectTimeoutMs = 10_000;
@@ -19,7 +19,7 @@ export class KubectlConfig extends KubeConfig {
   override async applyToHTTPSOptions(options: RequestOptions & { handshakeTimeout?: number }): Promise<void> {
     const { caData, caFile, skipTLSVerify } = this.getCurrentCluster() ?? {};
     // The library would trust Node's bundled CAs instead of the system's.
-    if (!caData && !caFile && !skipTLSVerify) options.ca = machineAuthorities();
+    if (!caData && !caFile && !skipTLSVerify) options.ca = systemCaCertificates();
     // The library impersonates only the user name, not the UID, groups or extras.
     options.headers = { ...this.#impersonation };
     options.rejectUnauthorized = !skipTLSVerify;

@@ -39,18 +39,20 @@ export interface PluginOptions {
 }
 
 /** Plugin timeout, long enough for an interactive login. */
-const longestMs = 600_000;
+const pluginTimeoutMs = 600_000;
 
 export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions): Plugin => {
   const { apiVersion, command, args, interactiveMode = "IfAvailable", installHint } = exec;
-  const refuse = (why: string, cause?: unknown) =>
+  const pluginError = (why: string, cause?: unknown) =>
     new KubeError("unauthorized", `${field} returned no credentials: ${why}`, { cause });
 
   /** Runs the plugin and returns its stdout. */
   const run = (): Promise<string> => {
     const interactive = interactiveMode !== "Never" && isatty(0);
     if (interactiveMode === "Always" && !interactive)
-      throw refuse("it needs a terminal (interactiveMode: Always), and standard input is not a terminal");
+      throw pluginError(
+        "it needs a terminal (interactiveMode: Always), and standard input is not a terminal",
+      );
     const info = {
       kind: "ExecCredential",
       apiVersion,
@@ -63,7 +65,7 @@ export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions):
         KUBERNETES_EXEC_INFO: JSON.stringify(info),
       },
       stdio: [interactive ? "inherit" : "ignore", "pipe", "inherit"],
-      timeout: longestMs,
+      timeout: pluginTimeoutMs,
     });
     return new Promise((resolve, reject) => {
       let printed = "";
@@ -71,11 +73,14 @@ export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions):
       child.on("error", (error) => {
         const missing = "code" in error && error.code === "ENOENT";
         const hint = installHint === undefined ? "install it, or correct its name" : installHint;
-        reject(refuse(missing ? `executable ${command} not found: ${hint}` : error.message, error));
+        reject(pluginError(missing ? `executable ${command} not found: ${hint}` : error.message, error));
       });
       child.on("close", (code, signal) => {
         if (code === 0) resolve(printed);
-        else reject(refuse(`${command} ended with ${signal ?? `exit code ${code}`}: see its stderr output`));
+        else
+          reject(
+            pluginError(`${command} ended with ${signal ?? `exit code ${code}`}: see its stderr output`),
+          );
       });
     });
   };
@@ -85,46 +90,46 @@ export const makePlugin = ({ exec, cluster, field, env, clock }: PluginOptions):
     try {
       value = parseYaml(printed);
     } catch (error) {
-      throw refuse(`${command} printed no ExecCredential`, error);
+      throw pluginError(`${command} printed no ExecCredential`, error);
     }
     const parsed = execCredentialSchema.safeParse(value);
     if (!parsed.success) {
       const where = parsed.error.issues[0]?.path.join(".") || "the document";
-      throw refuse(`${command} printed no ExecCredential: ${where} is missing or cannot be used`);
+      throw pluginError(`${command} printed no ExecCredential: ${where} is missing or cannot be used`);
     }
     const { status } = parsed.data;
     if (parsed.data.apiVersion !== apiVersion)
-      throw refuse(
+      throw pluginError(
         `${command} returned ${parsed.data.apiVersion}, but the configured apiVersion is ${apiVersion}`,
       );
     const { token, clientCertificateData: cert, clientKeyData: key, expirationTimestamp: until } = status;
     if (token === undefined && cert === undefined && key === undefined)
-      throw refuse(`${command} printed neither a token nor a certificate`);
+      throw pluginError(`${command} printed neither a token nor a certificate`);
     if ((cert === undefined) !== (key === undefined))
-      throw refuse(`${command} printed a certificate or a key, not both`);
+      throw pluginError(`${command} printed a certificate or a key, not both`);
     const expires = until ? parseTime(until) : undefined;
     return { token, cert, key, expires };
   };
 
-  let asked: Promise<ReturnType<typeof read>> | undefined;
-  const ask = () => {
-    const answer = Promise.resolve().then(run).then(read);
-    asked = answer;
-    answer.catch(() => {
-      if (asked === answer) asked = undefined;
+  let pending: Promise<ReturnType<typeof read>> | undefined;
+  const fetchCredential = () => {
+    const result = Promise.resolve().then(run).then(read);
+    pending = result;
+    result.catch(() => {
+      if (pending === result) pending = undefined;
     });
-    return answer;
+    return result;
   };
   return {
     async credential() {
-      const before = asked;
-      const known = await (before ?? ask());
+      const before = pending;
+      const known = await (before ?? fetchCredential());
       if (known.expires === undefined || clock.wall() <= known.expires || before === undefined) return known;
       // The first caller refreshes the credential, and the others share its result.
-      return asked === before ? ask() : (asked ?? ask());
+      return pending === before ? fetchCredential() : (pending ?? fetchCredential());
     },
     forget() {
-      asked = undefined;
+      pending = undefined;
     },
   };
 };

@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Migration } from "../migrations.ts";
 import { pinned } from "./fragments.ts";
 
-export interface OwnFunction {
+export interface GuardFunction {
   name: string;
   body: string;
   definer: boolean;
@@ -19,7 +19,7 @@ export interface OwnFunction {
 const definition =
   /create (?:or replace )?function fenceline\.(\w+)\(((?:(?!\$fn\$)[^])*)\$fn\$((?:(?!\$fn\$)[^])*)\$fn\$/g;
 
-const callersOf = (name: string, text: string): string[] => [
+const findGrantees = (name: string, text: string): string[] => [
   ...new Set(
     [...text.matchAll(/grant execute on function([^;]*) to ([^;]+)/g)].flatMap(
       ([, functions = "", roles = ""]) =>
@@ -29,8 +29,8 @@ const callersOf = (name: string, text: string): string[] => [
 ];
 
 /** Returns the guard's function definitions after all given migrations. */
-export const ownFunctions = (migrations: readonly Migration[]): OwnFunction[] => {
-  const found = new Map<string, OwnFunction>();
+export const guardFunctions = (migrations: readonly Migration[]): GuardFunction[] => {
+  const found = new Map<string, GuardFunction>();
   const text = migrations.flatMap(({ statements }) => statements).join(";\n");
   for (const { statements } of migrations)
     for (const [whole, name = "", head = "", body = ""] of statements.join(";\n").matchAll(definition))
@@ -40,7 +40,7 @@ export const ownFunctions = (migrations: readonly Migration[]): OwnFunction[] =>
         definer: head.includes("security definer"),
         pinned: head.includes(pinned),
         owner: name === "touch" ? "fenceline_prober" : "fenceline_owner",
-        callers: callersOf(name, text),
+        callers: findGrantees(name, text),
         source: whole.replace(/^create (or replace )?function/, "create or replace function"),
       });
   return [...found.values()];
@@ -51,11 +51,11 @@ export const changedFunction = z.object({ version: z.int(), name: z.string(), ch
 type ChangedFunction = z.infer<typeof changedFunction>;
 
 /** Returns statements that restore a function to its definition in `version`. */
-export const restored = (
+export const restoreFunctionSql = (
   migrations: readonly Migration[],
   { version, name, changed }: ChangedFunction,
 ): string => {
-  const known = ownFunctions(migrations.filter((migration) => migration.version <= version));
+  const known = guardFunctions(migrations.filter((migration) => migration.version <= version));
   const own = known.find((one) => one.name === name);
   if (own === undefined) throw new Error(`version ${version} has no function ${name}`);
   const { source, owner, callers } = own;
@@ -80,7 +80,7 @@ export const changedFunctions = (migrations: readonly Migration[]): string => `
 select f.version, f.name, x.changed
   from (values ${migrations
     .flatMap(({ version }, index) =>
-      ownFunctions(migrations.slice(0, index + 1)).map(
+      guardFunctions(migrations.slice(0, index + 1)).map(
         ({ name, body, definer, pinned, owner, callers }, order) =>
           `(${version}, ${order}, '${name}', '${digestOf(body)}', ${definer}, ${pinned}, '${owner}', '{${callers.join(",")}}'::text[])`,
       ),
@@ -93,18 +93,18 @@ select f.version, f.name, x.changed
       where a.grantee <> p.proowner) c
     cross join lateral (select (encode(sha256(convert_to(p.prosrc, 'UTF8')), 'hex'), p.prosecdef, p.proconfig) is distinct from
       (f.digest, f.definer, case when f.pinned then array['search_path=pg_catalog, pg_temp'] end) as changed) x
-  where f.version = ${versionHere(migrations)} and ${newerHere(migrations)} is null
+  where f.version = ${installedVersionSql(migrations)} and ${newerVersionSql(migrations)} is null
     and (x.changed or o.rolname <> f.owner or not c.callers @> f.callers or ('public' = any (c.callers)) <> ('public' = any (f.callers)))
   order by f.ordinal`;
 
 /** SQL expression for the installed schema version, inferred from its tables. */
-export const versionHere = (migrations: readonly Migration[]): string =>
+export const installedVersionSql = (migrations: readonly Migration[]): string =>
   `(select max(v.version) from (values ${migrations.map(({ version, applied }) => `(${version}, ${applied})`).join(", ")}) v (version, applied) where v.applied)`;
 
 export const versionComment = (version: number): string => `Fenceline, version ${version}`;
 
 /** SQL expression for the installed version if it is newer than this release knows, otherwise null. */
-export const newerHere = (migrations: readonly Migration[]): string =>
+export const newerVersionSql = (migrations: readonly Migration[]): string =>
   `(select v.version from pg_namespace n
     cross join lateral (select substring(obj_description(n.oid, 'pg_namespace') from '^Fenceline, version (\\d{1,9})$')::integer as version) v
     where n.nspname = 'fenceline' and v.version > ${Math.max(...migrations.map(({ version }) => version))})`;

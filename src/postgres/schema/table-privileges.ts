@@ -1,14 +1,14 @@
 import { sqlFile } from "../sql-file.ts";
 
-const grantRights = sqlFile("schema/v1/rights");
+const v1Privileges = sqlFile("schema/v1/rights");
 
 /**
  * The schema and table privileges that version 1 grants, which a dump may omit. If a superuser owns the schema, the
  * owner of the functions needs them too.
  */
-export const tableRights = [
-  ...grantRights
-    .slice(grantRights.indexOf("$do$;") + 5)
+export const tablePrivileges = [
+  ...v1Privileges
+    .slice(v1Privileges.indexOf("$do$;") + 5)
     .split(";")
     .map((statement) => statement.trim())
     .filter((statement) => !statement.includes("on function")),

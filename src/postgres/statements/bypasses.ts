@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Database } from "../database.ts";
 import { migrations } from "../migrations.ts";
 import { ddlGuardBody } from "../schema/ddl-guard.ts";
-import { changedFunctions, newerHere, versionHere } from "../schema/functions.ts";
+import { changedFunctions, newerVersionSql, installedVersionSql } from "../schema/functions.ts";
 import { fill, type Statement } from "../sql.ts";
 import { sqlFile } from "../sql-file.ts";
 import type { TableName } from "./guard.ts";
@@ -59,8 +59,8 @@ export const bypasses = (resource: string, tables: readonly TableName[] = []): S
     {
       latest: String(latest),
       changed_functions: changedFunctions(migrations),
-      version_here: versionHere(migrations),
-      newer_here: newerHere(migrations),
+      version_here: installedVersionSql(migrations),
+      newer_here: newerVersionSql(migrations),
     },
   ),
   row,

@@ -31,19 +31,19 @@ export const setting = (resource: string): Statement<z.infer<typeof settingRow>>
   row: settingRow,
 });
 
-const look = `select k.resource, m.granted::text, m.used::text, m.refused::text, r.stale::text, r.missing::text, m.closing,
+const selectMarks = `select k.resource, m.granted::text, m.used::text, m.refused::text, r.stale::text, r.missing::text, m.closing,
   k.issuer, k.mode, k.advance from`;
 
 /** Fails with FNC03 if the resource is unknown. */
 export const mark = (resource: string): Statement<MarkRow> => ({
-  text: `${look} ${sql`fenceline.mark(${resource}) m left join fenceline.mark k on k.resource = ${resource},
+  text: `${selectMarks} ${sql`fenceline.mark(${resource}) m left join fenceline.mark k on k.resource = ${resource},
     fenceline.refusals(${resource}) r`}`,
   row,
 });
 
 /** Reads the high-water marks of several resources in one query, omitting unknown resources. */
 export const marks = (resources: readonly string[]): Statement<MarkRow> => ({
-  text: `${look} fenceline.mark k, fenceline.mark(k.resource) m, fenceline.refusals(k.resource) r
+  text: `${selectMarks} fenceline.mark k, fenceline.mark(k.resource) m, fenceline.refusals(k.resource) r
     where k.resource in (${resources.map((resource) => sql`${resource}`).join(", ")})`,
   row,
 });

@@ -10,16 +10,16 @@ import { makeCertificate } from "../../../test/harness/fault-proxy/certificate.t
 import { systemClock } from "../clock.ts";
 import { makeHttpClient, NoAnswer } from "./client.ts";
 
-let folder: string;
+let directory: string;
 const closers: (() => void)[] = [];
-const file = (name: string): string => join(folder, name);
+const file = (name: string): string => join(directory, name);
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), "fenceline-"));
+  directory = await mkdtemp(join(tmpdir(), "fenceline-"));
 });
 afterEach(async () => {
   for (const close of closers.splice(0)) close();
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
 /** Starts an HTTPS server with a new CA, and writes the CA certificate to `ca.crt`. */
@@ -88,7 +88,7 @@ describe("the JSON client", () => {
   it("replaces idle connections on request", async () => {
     const { port, sockets } = await serve((_request, response) => response.writeHead(204).end());
     const client = clientOf(port);
-    for (const anew of [false, false, true, false]) await client.send({ ...get, anew });
+    for (const anew of [false, false, true, false]) await client.send({ ...get, newConnection: anew });
     expect(sockets.size).toBe(2);
   });
 
@@ -164,10 +164,10 @@ describe("the JSON client", () => {
     await clock.advance(300);
     expect((await late).message).toContain("no response within 300 ms");
 
-    const told = new AbortController();
-    const aborted = failure(client.send(get, told.signal));
+    const controller = new AbortController();
+    const aborted = failure(client.send(get, controller.signal));
     await expect.poll(() => clock.pending()).toBe(1);
-    told.abort();
+    controller.abort();
     expect((await aborted).message).toContain("aborted");
     expect(clock.pending()).toBe(0);
   });

@@ -11,7 +11,7 @@ import {
 
 export { bearerPattern, NoAnswer } from "./connector.ts";
 
-export interface JsonAnswer {
+export interface JsonResponse {
   status: number;
   headers: Record<string, string>;
   /** The parsed JSON, or undefined if the body is empty. */
@@ -27,12 +27,12 @@ export interface JsonRequest {
   /** Timeout for receiving the complete response. */
   timeoutMs: number;
   /** Closes idle connections first, so that the request uses a new one. */
-  anew?: boolean;
+  newConnection?: boolean;
 }
 
 export interface HttpClient {
   /** Returns a response of any status, or throws {@link NoAnswer}. Does not follow redirects. */
-  send(request: JsonRequest, signal?: AbortSignal): Promise<JsonAnswer>;
+  send(request: JsonRequest, signal?: AbortSignal): Promise<JsonResponse>;
   close(): void;
 }
 
@@ -41,7 +41,7 @@ export interface HttpClientOptions extends Destination, CredentialOptions {
 }
 
 /** Coordinator responses are a few hundred bytes, so one that exceeds this limit is from another server. */
-const largestAnswer = 1024 * 1024;
+const maxResponseLength = 1024 * 1024;
 
 export const makeHttpClient = (
   options: HttpClientOptions,
@@ -50,11 +50,11 @@ export const makeHttpClient = (
   const { clock } = options;
   const connector = makeConnector(options, credentials);
 
-  const send = async (given: JsonRequest, signal?: AbortSignal): Promise<JsonAnswer> => {
+  const send = async (given: JsonRequest, signal?: AbortSignal): Promise<JsonResponse> => {
     const { target, bearer } = await connector.prepare(given.path);
     const body = given.body === undefined ? undefined : JSON.stringify(given.body);
     const pool = target.agent;
-    if (given.anew) dropIdle(pool);
+    if (given.newConnection) dropIdle(pool);
     const options: RequestOptions = {
       ...target,
       method: given.method,
@@ -89,8 +89,8 @@ const exchange = (
   timeoutMs: number,
   clock: Clock,
   signal: AbortSignal | undefined,
-): Promise<JsonAnswer> => {
-  const { promise, resolve, reject } = Promise.withResolvers<JsonAnswer>();
+): Promise<JsonResponse> => {
+  const { promise, resolve, reject } = Promise.withResolvers<JsonResponse>();
   if (signal?.aborted)
     return Promise.reject(new NoAnswer("aborted before it was sent", { cause: signal.reason }));
   const where = `${options.host}:${options.port}`;
@@ -113,7 +113,8 @@ const exchange = (
     response.setEncoding("utf8");
     response.on("data", (part: string) => {
       text += part;
-      if (text.length > largestAnswer) fail(`the response is longer than ${largestAnswer} characters`);
+      if (text.length > maxResponseLength)
+        fail(`the response is longer than ${maxResponseLength} characters`);
     });
     response.on("aborted", () => fail("the response was truncated"));
     response.on("error", (error) => fail(error.message, error));

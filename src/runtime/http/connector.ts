@@ -4,7 +4,7 @@ import type { Duplex } from "node:stream";
 import { connect } from "node:tls";
 import { messageOf } from "../../core/message.ts";
 import { fs } from "../builtin.ts";
-import { machineAuthorities } from "../tls/authorities.ts";
+import { systemCaCertificates } from "../tls/authorities.ts";
 
 /** No complete response was received, so the outcome of the request is unknown. */
 export class NoAnswer extends Error {
@@ -96,7 +96,7 @@ export const makeConnector = (
         maxFreeSockets: 8,
         timeout: idleMs,
         minVersion: "TLSv1.2",
-        ca: ca || machineAuthorities(),
+        ca: ca || systemCaCertificates(),
       }),
     };
     if (dial !== undefined)

@@ -19,14 +19,14 @@ const limits = { requestMs: 5000, idleMs: 65_000, headers: 4096, headerCount: 32
  * Reads the body, or returns undefined if it exceeds the limit in characters. The excess is still drained, so that the
  * client can read the response. A handler must call this before its first `await`.
  */
-export const readBody = (request: IncomingMessage, most: number): Promise<string | undefined> => {
+export const readBody = (request: IncomingMessage, maxLength: number): Promise<string | undefined> => {
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
   let text = "";
   request.setEncoding("utf8");
   request.on("data", (part: string) => {
-    if (text.length <= most) text += part;
+    if (text.length <= maxLength) text += part;
   });
-  request.on("end", () => resolve(text.length <= most ? text : undefined));
+  request.on("end", () => resolve(text.length <= maxLength ? text : undefined));
   return promise;
 };
 
@@ -79,24 +79,24 @@ export const servePlain = async (
     if (request.listenerCount("data") === 0) discardBody(request);
   });
   server.on("clientError", (_error, socket) => socket.destroy());
-  const beside = net.createServer((socket) => server.emit("connection", socket));
+  const ipv6Listener = net.createServer((socket) => server.emit("connection", socket));
   let port: number;
   try {
     port = await bind(server, wanted, local ? "127.0.0.1" : undefined);
     if (local)
-      await bind(beside, port, "::1").catch((error: NodeJS.ErrnoException) => {
+      await bind(ipv6Listener, port, "::1").catch((error: NodeJS.ErrnoException) => {
         if (!lacksIPv6.includes(error.code ?? "")) throw error;
       });
   } catch (error) {
     server.close();
-    const said = messageOf(error);
-    throw new Error(`cannot listen on ${local ? "127.0.0.1" : "*"}:${wanted}: ${said}`, { cause: error });
+    const reason = messageOf(error);
+    throw new Error(`cannot listen on ${local ? "127.0.0.1" : "*"}:${wanted}: ${reason}`, { cause: error });
   }
   return {
     port,
     close: () =>
       new Promise((resolve) => {
-        beside.close();
+        ipv6Listener.close();
         server.close(() => resolve());
         server.closeAllConnections();
       }),

@@ -19,7 +19,7 @@ import { makeLogger } from "../logger.ts";
 import { makeMetrics } from "../metrics.ts";
 import { systemClock } from "../clock.ts";
 
-let folder: string;
+let directory: string;
 let authority: Certificate;
 const closers: (() => Promise<unknown> | void)[] = [];
 const lines: string[] = [];
@@ -27,7 +27,7 @@ const log = makeLogger({ level: "debug", sink: { write: (line) => lines.push(lin
 const clock = makeFakeClock();
 const deps = { clock, random: makeFakeRandom(), log };
 
-const file = (name: string): string => join(folder, name);
+const file = (name: string): string => join(directory, name);
 const issue = async (commonName: string): Promise<void> => {
   const { cert, key } = makeCertificate({ commonName, names: ["127.0.0.1", "localhost"], issuer: authority });
   await writeFile(file("tls.crt"), cert);
@@ -35,7 +35,7 @@ const issue = async (commonName: string): Promise<void> => {
 };
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), "fenceline-"));
+  directory = await mkdtemp(join(tmpdir(), "fenceline-"));
   authority = makeCertificate({ commonName: "test authority" });
   await writeFile(file("ca.crt"), authority.cert);
   await issue("first");
@@ -43,7 +43,7 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   for (const close of closers.splice(0).toReversed()) await close();
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 
 const serve = async (
@@ -85,7 +85,7 @@ const clientOf = (port: number) => {
 };
 
 /** Reads from the socket until it closes. */
-const said = (socket: Socket): Promise<string> =>
+const readUntilClose = (socket: Socket): Promise<string> =>
   new Promise((resolve, reject) => {
     let answer = "";
     socket.on("data", (chunk) => (answer += chunk.toString()));
@@ -97,11 +97,11 @@ const said = (socket: Socket): Promise<string> =>
 const raw = (port: number, text: string, over?: Socket): Promise<string> => {
   const where = over === undefined ? { host: "127.0.0.1", port } : { host: "127.0.0.1", socket: over };
   const socket = connectTls({ ...where, ca: authority.cert }, () => socket.write(text));
-  return said(socket);
+  return readUntilClose(socket);
 };
 
 /** Opens idle connections from another source address. */
-const crowd = async (port: number, size: number): Promise<Socket[]> => {
+const openIdleConnections = async (port: number, size: number): Promise<Socket[]> => {
   const sockets = Array.from({ length: size }, () =>
     connectTcp({ port, host: "127.0.0.1", localAddress: "127.0.0.2" }).on("error", () => {}),
   );
@@ -111,7 +111,7 @@ const crowd = async (port: number, size: number): Promise<Socket[]> => {
 };
 
 /** The common name of the certificate served to a new connection. */
-const shownName = (port: number): Promise<string | undefined> =>
+const servedCommonName = (port: number): Promise<string | undefined> =>
   new Promise((resolve, reject) => {
     const socket = connectTls({ host: "127.0.0.1", port, ca: authority.cert }, () => {
       const { CN } = socket.getPeerCertificate().subject;
@@ -267,7 +267,7 @@ describe("the HTTPS server", () => {
     const early = connectTcp(port, "127.0.0.1");
     await new Promise((resolve) => early.once("connect", resolve));
     closers.push(() => void early.destroy());
-    const others = await crowd(port, 40);
+    const others = await openIdleConnections(port, 40);
     await expect.poll(() => others.filter(({ closed }) => closed)).toHaveLength(31);
     const request = "GET /busy HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     expect(await raw(port, request)).toContain("409");
@@ -304,19 +304,19 @@ describe("the HTTPS server", () => {
 describe("the serving certificate", () => {
   it("is reloaded without a restart, and an invalid replacement is logged once and ignored", async () => {
     const { port } = await serve();
-    expect(await shownName(port)).toBe("first");
+    expect(await servedCommonName(port)).toBe("first");
 
     await writeFile(file("tls.crt"), "-----BEGIN CERTIFICATE-----\nhalf");
     for (let round = 0; round < 3; round++) {
       await clock.advance(pollMs);
       await expect.poll(() => clock.pending()).toBe(1);
     }
-    expect(await shownName(port)).toBe("first");
+    expect(await servedCommonName(port)).toBe("first");
     expect(lines.filter((line) => line.includes("the old one stays"))).toHaveLength(1);
 
     await issue("second");
     await clock.advance(pollMs);
-    await expect.poll(() => shownName(port)).toBe("second");
+    await expect.poll(() => servedCommonName(port)).toBe("second");
     expect(lines.join("")).toContain("certificate reloaded");
   });
 
@@ -354,9 +354,9 @@ describe("metrics and health", () => {
     // The flood arrives between the kubelet's connection and its request.
     const kubelet = connectTcp(port, "127.0.0.1");
     await new Promise((resolve) => kubelet.once("connect", resolve));
-    await crowd(port, 200);
+    await openIdleConnections(port, 200);
     kubelet.write("GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    expect(await said(kubelet)).toContain("200 OK");
+    expect(await readUntilClose(kubelet)).toContain("200 OK");
     expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
   });
 

@@ -4,7 +4,7 @@ import type { Server as HttpServer } from "node:http";
 import type { Server as HttpsServer } from "node:https";
 import type { Socket } from "node:net";
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
-import { bodyMaxBytes } from "../../api/http.ts";
+import { maxApiBodyBytes } from "../../api/http.ts";
 import { type Problem, problem, problemType } from "../../api/problem.ts";
 import { sdkError } from "../../api/sdk-error.ts";
 import type { WallTime } from "../../core/time.ts";
@@ -31,7 +31,7 @@ export interface Limits {
 }
 
 const apiLimits: Limits = {
-  body: bodyMaxBytes,
+  body: maxApiBodyBytes,
   headers: 16_384,
   headerCount: 64,
   requestMs: 10_000,
@@ -43,12 +43,12 @@ const apiLimits: Limits = {
 const opsLimits = { ...apiLimits, body: 1024, headers: 8192, connections: 64 };
 
 /** An error that carries its HTTP response. */
-interface Answerable extends Error {
+interface ErrorWithProblem extends Error {
   readonly problem: Problem;
 }
 
 /** Thrown by a handler to send an error response. */
-export class ProblemError extends Error implements Answerable {
+export class ProblemError extends Error implements ErrorWithProblem {
   readonly problem: Problem;
   constructor(body: Problem) {
     super(body.detail ?? body.title);
@@ -60,7 +60,7 @@ export class ProblemError extends Error implements Answerable {
 /** Maps an expected error to its response. Returns undefined for other errors. */
 const problemOf = (error: unknown, limits: Limits): Problem | undefined => {
   if (!(error instanceof Error)) return undefined;
-  if ("problem" in error) return (error as Answerable).problem;
+  if ("problem" in error) return (error as ErrorWithProblem).problem;
   if (!("code" in error)) return undefined;
   switch (error.code) {
     case "FST_ERR_CTP_BODY_TOO_LARGE":
@@ -84,7 +84,7 @@ const problemOf = (error: unknown, limits: Limits): Problem | undefined => {
 };
 
 /** Whether the client disconnected before sending its complete request. This is not a server error. */
-const brokenOff = ({ raw }: FastifyRequest): boolean => raw.destroyed && !raw.complete;
+const isAbortedRequest = ({ raw }: FastifyRequest): boolean => raw.destroyed && !raw.complete;
 
 const sendProblem = async (reply: FastifyReply, body: Problem): Promise<void> => {
   if (body.retryAfterMs !== undefined)
@@ -112,7 +112,7 @@ export const toProblem = (
   const known = problemOf(error, limits);
   if (known) return known;
   const seen = { error: errorOf(error), traceId: request.id };
-  if (brokenOff(request)) log.debug(seen, "client disconnected during its request");
+  if (isAbortedRequest(request)) log.debug(seen, "client disconnected during its request");
   else log.error(seen, "request failed unexpectedly");
   return problem(
     "outcome_unknown",
@@ -177,21 +177,21 @@ export type HttpsApp = FastifyInstance<HttpsServer>;
 export type HttpApp = FastifyInstance;
 
 /** Maximum requests in flight per connection. Few clients use pipelining at all. */
-const openEach = 4;
+const maxPipelinedRequests = 4;
 
 /** Closes a connection that pipelines too many requests, which could otherwise exhaust memory. */
-const refuseFloods = <Server extends HttpServer | HttpsServer>(app: FastifyInstance<Server>): void => {
+const limitPipelining = <Server extends HttpServer | HttpsServer>(app: FastifyInstance<Server>): void => {
   const open = new WeakMap<Socket, number>();
   app.addHook("onRequest", ({ raw: { socket } }, _reply, done) => {
     const now = (open.get(socket) ?? 0) + 1;
     open.set(socket, now);
-    if (now <= openEach) return done();
+    if (now <= maxPipelinedRequests) return done();
     socket.destroy();
     done(
       new ProblemError(
         problem(
           "overloaded",
-          `more than ${openEach} requests on one connection: wait for responses before sending more`,
+          `more than ${maxPipelinedRequests} requests on one connection: wait for responses before sending more`,
         ),
       ),
     );
@@ -203,28 +203,28 @@ const refuseFloods = <Server extends HttpServer | HttpsServer>(app: FastifyInsta
 };
 
 /** Grace period for responses in flight when a server closes. */
-const lastAnswersMs = 2000;
+const closeGraceMs = 2000;
 
 /** Node stops enforcing request timeouts once the server closes, so an incomplete request would block shutdown. */
-const closeInTime = <Server extends HttpServer | HttpsServer>(
+const closeAfterGrace = <Server extends HttpServer | HttpsServer>(
   app: FastifyInstance<Server>,
   clock: Clock,
   endAll: () => void,
 ): void => {
   let cancel: (() => void) | undefined;
   app.addHook("preClose", async () => {
-    cancel = clock.timer(lastAnswersMs, endAll);
+    cancel = clock.timer(closeGraceMs, endAll);
   });
   app.addHook("onClose", async () => cancel?.());
 };
 
-const equip = <Server extends HttpServer | HttpsServer>(
+const configureApp = <Server extends HttpServer | HttpsServer>(
   app: FastifyInstance<Server>,
   limits: Limits,
   log: Logger,
 ): void => {
   app.server.maxHeadersCount = limits.headerCount;
-  refuseFloods(app);
+  limitPipelining(app);
   app.setErrorHandler((error, request, reply) => sendProblem(reply, toProblem(error, request, log, limits)));
   app.setNotFoundHandler(async (request, reply) => {
     await sendSdkError(
@@ -274,8 +274,8 @@ export const makeApiServer = async (
       handshakeTimeout: limits.requestMs,
     },
   });
-  equip(app, limits, deps.log);
-  closeInTime(app, deps.clock, evictOldest(app.server, limits.connections));
+  configureApp(app, limits, deps.log);
+  closeAfterGrace(app, deps.clock, evictOldest(app.server, limits.connections));
   const closing = new AbortController();
   app.addHook("onClose", () => closing.abort());
   const report = ({ cert }: KeyPair) => {
@@ -306,8 +306,8 @@ export interface Ops {
 /** Serves `/metrics`, `/livez` and `/readyz` without TLS. Checks added to the lists later take effect immediately. */
 export const makeOpsServer = (deps: RuntimeDeps & { ops: Ops }): HttpApp => {
   const app = fastify({ ...fastifyOptions(opsLimits, deps.random), http: nodeOptions(opsLimits) });
-  equip(app, opsLimits, deps.log);
-  closeInTime(app, deps.clock, evictOldest(app.server, opsLimits.connections));
+  configureApp(app, opsLimits, deps.log);
+  closeAfterGrace(app, deps.clock, evictOldest(app.server, opsLimits.connections));
   app.get("/metrics", async (_request, reply) => {
     const texts = await Promise.all(deps.ops.metrics.map((registry) => registry.metrics()));
     return reply.type(deps.ops.metrics[0]?.contentType ?? "text/plain").send(texts.join("\n"));
@@ -355,7 +355,7 @@ export const listen = async (app: HttpsApp | HttpApp, host: string, port: number
 };
 
 /** Aborted when the client disconnects before the response is complete. */
-export const goneSignal = ({ raw }: FastifyReply): AbortSignal => {
+export const disconnectSignal = ({ raw }: FastifyReply): AbortSignal => {
   const gone = new AbortController();
   raw.once("close", () => {
     if (!raw.writableEnded) gone.abort(new Error("the client disconnected"));

@@ -2,7 +2,7 @@
 import tls from "node:tls";
 
 /** The system's CA certificates as PEM, or Node's bundled ones if the container has none. */
-export const machineAuthorities = (): string[] => {
+export const systemCaCertificates = (): string[] => {
   const system = tls.getCACertificates("system");
   return system.length > 0 ? system : [...tls.rootCertificates];
 };

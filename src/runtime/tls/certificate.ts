@@ -63,21 +63,21 @@ export const followKeyPair = async (
   signal: AbortSignal,
 ): Promise<void> => {
   let inUse = current;
-  let complaint: string | undefined;
+  let lastError: string | undefined;
   while (!signal.aborted) {
     await deps.clock.sleep(source.pollMs, signal).catch(() => {});
     if (signal.aborted) return;
     try {
       const pair = await readKeyPair(source);
-      complaint = undefined;
+      lastError = undefined;
       if (pair.cert.equals(inUse.cert) && pair.key.equals(inUse.key)) continue;
       use(pair);
       inUse = pair;
       deps.log.info({ source: source.name }, "certificate reloaded");
     } catch (error) {
-      if (complaint === messageOf(error)) continue;
-      complaint = messageOf(error);
-      deps.log.error({ error: complaint }, "new certificate is invalid: the old one stays in use");
+      if (lastError === messageOf(error)) continue;
+      lastError = messageOf(error);
+      deps.log.error({ error: lastError }, "new certificate is invalid: the old one stays in use");
     }
   }
 };

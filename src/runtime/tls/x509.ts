@@ -145,7 +145,7 @@ export const readCertificate = (pem: string): Certificate | undefined => {
 };
 
 /** Whether the certificate and private key are valid and match. */
-export const belongTogether = ({ cert, key }: Pair): boolean => {
+export const isMatchingPair = ({ cert, key }: Pair): boolean => {
   try {
     return new NodeCertificate(cert).checkPrivateKey(createPrivateKey(key));
   } catch {

@@ -9,7 +9,7 @@ export interface Rate {
 }
 
 /** Measures the rate of 204 responses on `port` over 8 connections for 500 ms. Throws on any other status. */
-export const rateOf = async (pid: number, port: number, path: string): Promise<Rate> => {
+export const measureRate = async (pid: number, port: number, path: string): Promise<Rate> => {
   const request = `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
   let answered = 0;
   let over = false;
@@ -26,12 +26,12 @@ export const rateOf = async (pid: number, port: number, path: string): Promise<R
         resolve();
       });
     });
-  const begun = performance.now();
+  const startedAt = performance.now();
   const used = cpuSeconds(pid);
   const cancel = setTimeout(() => (over = true), 500);
   await Promise.all(Array.from({ length: 8 }, one)).finally(() => clearTimeout(cancel));
   return {
-    perSecond: Math.round(answered / ((performance.now() - begun) / 1000)),
+    perSecond: Math.round(answered / ((performance.now() - startedAt) / 1000)),
     perCpuSecond: Math.round(answered / (cpuSeconds(pid) - used)),
   };
 };

@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 import { quantile, table } from "../support.ts";
-import { type Rate, rateOf } from "./load.ts";
+import { type Rate, measureRate } from "./load.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
 // Keep the path short, as in the image. Parsing a long path starts V8's compilers before the agent can disable them.
@@ -23,8 +23,8 @@ const file = (name: string) => path.join(folder, name);
 const children = new Set<ChildProcess>();
 
 const checkTurns = 10;
-const warmMany = 5000;
-const longMany = process.env["FENCELINE_LONG"] === undefined ? 10_000 : 50_000;
+const warmupRenewals = 5000;
+const totalRenewals = process.env["FENCELINE_LONG"] === undefined ? 10_000 : 50_000;
 
 const until = async (what: () => boolean | Promise<boolean>): Promise<void> => {
   const end = performance.now() + 600_000;
@@ -134,7 +134,7 @@ const startBareServer = async () => {
   return { ...run, port: Number(run.log()) };
 };
 
-const portOf = async (run: { log(): string }): Promise<number> => {
+const waitForPort = async (run: { log(): string }): Promise<number> => {
   await until(() => run.log().includes('"msg":"serving"'));
   const line = run
     .log()
@@ -151,17 +151,17 @@ try {
   const rows = [row("bare", bare), row("one TLS connection", await bareRss(oneConnection(coordinator.url)))];
   coordinator.reset();
   const run = agent(script, coordinator.url, "one", true);
-  await until(() => coordinator.renewals() >= warmMany);
+  await until(() => coordinator.renewals() >= warmupRenewals);
   const warm = rss(run.pid);
-  rows.push(row(`agent after ${warmMany} renewals`, warm));
-  await until(() => coordinator.renewals() >= longMany);
-  rows.push(row(`agent after ${longMany} renewals`, rss(run.pid)));
+  rows.push(row(`agent after ${warmupRenewals} renewals`, warm));
+  await until(() => coordinator.renewals() >= totalRenewals);
+  rows.push(row(`agent after ${totalRenewals} renewals`, rss(run.pid)));
   console.log(`goal ≤ 1.45 × bare (stretch 1.25), growth ≤ 1 MB; it grew by ${mb(rss(run.pid) - warm)}`);
   table([`Node ${process.version}`, "RSS", "× bare"], rows);
   await stop(run);
 
   const ten = Array.from({ length: 10 }, (_, index) => agent(script, coordinator.url, `ten-${index}`, false));
-  const ports = await Promise.all(ten.map(portOf));
+  const ports = await Promise.all(ten.map(waitForPort));
   await new Promise((resolve) => setTimeout(resolve, 2000));
   const shares = ten.map(({ pid }) => pss(pid));
   console.log(`PSS of ten agents: ${mb(shares.reduce((sum, share) => sum + share, 0) / 10)} each`);
@@ -171,15 +171,15 @@ try {
   const turns: Record<"bare" | "agent", Rate>[] = [];
   for (let turn = 0; turn <= checkTurns; turn++)
     turns.push({
-      bare: await rateOf(server.pid, server.port, "/"),
-      agent: await rateOf(ten[0]?.pid ?? 0, ports[0] ?? 0, "/v1/holdings/orders/check"),
+      bare: await measureRate(server.pid, server.port, "/"),
+      agent: await measureRate(ten[0]?.pid ?? 0, ports[0] ?? 0, "/v1/holdings/orders/check"),
     });
-  const middle = (of: (turn: (typeof turns)[number]) => number) => quantile(turns.slice(1).map(of), 0.5);
+  const median = (of: (turn: (typeof turns)[number]) => number) => quantile(turns.slice(1).map(of), 0.5);
   console.log(
-    `check: ${middle(({ agent }) => agent.perSecond)}/s (goal ≥ 10,000), ` +
-      `${middle(({ agent, bare }) => agent.perSecond / bare.perSecond).toFixed(2)} × a bare Node server; ` +
-      `per second of its CPU ${middle(({ agent }) => agent.perCpuSecond)}, ` +
-      `${middle(({ agent, bare }) => agent.perCpuSecond / bare.perCpuSecond).toFixed(2)} ×`,
+    `check: ${median(({ agent }) => agent.perSecond)}/s (goal ≥ 10,000), ` +
+      `${median(({ agent, bare }) => agent.perSecond / bare.perSecond).toFixed(2)} × a bare Node server; ` +
+      `per second of its CPU ${median(({ agent }) => agent.perCpuSecond)}, ` +
+      `${median(({ agent, bare }) => agent.perCpuSecond / bare.perCpuSecond).toFixed(2)} ×`,
   );
   await stop(server);
   await Promise.all(ten.map(stop));

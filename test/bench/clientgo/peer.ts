@@ -101,7 +101,7 @@ export class Candidate implements AsyncDisposable {
 }
 
 /** Signal sent to the leader. After SIGSTOP, it is resumed once the other candidate leads. */
-export type Parting = "SIGKILL" | "SIGSTOP" | "SIGTERM";
+export type LeaderSignal = "SIGKILL" | "SIGSTOP" | "SIGTERM";
 
 export interface Takeover {
   /** Time from the signal until the other candidate leads. */
@@ -112,7 +112,7 @@ export interface Takeover {
 
 /** Measures one takeover on a new Lease, signaling the leader `afterMs` after both candidates have started. */
 export const takeover = async (
-  parting: Parting,
+  leaderSignal: LeaderSignal,
   options: Omit<CandidateOptions, "name" | "id">,
   afterMs: number,
 ): Promise<Takeover> => {
@@ -123,9 +123,9 @@ export const takeover = async (
   await second.event("newLeader");
   await sleep(afterMs);
   const gone = Date.now();
-  first.signal(parting);
+  first.signal(leaderSignal);
   const takeoverMs = (await second.event("leading", 120_000)).at * 1000 - gone;
-  if (parting !== "SIGSTOP") return { takeoverMs };
+  if (leaderSignal !== "SIGSTOP") return { takeoverMs };
   const woken = Date.now();
   first.signal("SIGCONT");
   return { takeoverMs, workedOnMs: (await first.event("stopped", 120_000)).at * 1000 - woken };

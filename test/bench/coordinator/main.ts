@@ -14,7 +14,7 @@ import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { type Caller, type Held, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
-import { buildPeer, type Parting, takeover } from "../clientgo/peer.ts";
+import { buildPeer, type LeaderSignal, takeover } from "../clientgo/peer.ts";
 import { quantile, table } from "../support.ts";
 
 const { values } = parseArgs({
@@ -67,7 +67,7 @@ const handOver = async (from: Caller, to: Caller, resource: string): Promise<num
 };
 
 /** Milliseconds from the holder's last renewal response until the next grant, without a release. */
-const silentDeath = async (from: Caller, to: Caller, resource: string): Promise<number> => {
+const measureCrashTakeover = async (from: Caller, to: Caller, resource: string): Promise<number> => {
   const held = await granted(from, resource);
   const renewed = await from.renew(resource, held);
   if (renewed.status !== 200) throw new Error(JSON.stringify(renewed.body));
@@ -101,7 +101,7 @@ const ratio = (mine: number, peer: number): string => (mine / peer).toFixed(2);
 const latencies = async (lab: Lab, callers: readonly [Caller, Caller], namespace: string): Promise<void> => {
   const [first, second] = callers;
   const binary = await buildPeer();
-  const peers = (parting: Parting) =>
+  const peers = (parting: LeaderSignal) =>
     Promise.all(
       Array.from({ length: takeovers }, (_, index) =>
         takeover(
@@ -123,7 +123,7 @@ const latencies = async (lab: Lab, callers: readonly [Caller, Caller], namespace
   const [silent, peerKilled, peerStopped] = await Promise.all([
     Promise.all(
       Array.from({ length: takeovers }, (_, index) =>
-        silentDeath(first, second, `${namespace}/r${index + 1}`),
+        measureCrashTakeover(first, second, `${namespace}/r${index + 1}`),
       ),
     ),
     peers("SIGKILL"),

@@ -5,7 +5,7 @@ import { connect, type TLSSocket } from "node:tls";
 const headEnd = "\r\n\r\n";
 
 /** Sends requests sequentially over `socket` until `next` returns undefined. */
-const ask = (socket: TLSSocket, next: () => string | undefined): Promise<void> => {
+const sendRequests = (socket: TLSSocket, next: () => string | undefined): Promise<void> => {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let rest = 0;
   let head = "";
@@ -51,7 +51,7 @@ export const load = async (
   let answers = -connections;
   await Promise.all(
     sockets.map((socket) =>
-      ask(socket, () => {
+      sendRequests(socket, () => {
         answers += 1;
         return performance.now() - begun < forMs ? request() : undefined;
       }),

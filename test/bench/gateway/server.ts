@@ -18,7 +18,7 @@ import { startGateway } from "../../support/gateway/serve.ts";
 
 const [part, upstream = "", database = ""] = process.argv.slice(2);
 
-const tell = async (server: Server, ca?: string): Promise<void> => {
+const listenAndReport = async (server: Server, ca?: string): Promise<void> => {
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   process.send?.({ port: (server.address() as AddressInfo).port, ca });
@@ -27,7 +27,7 @@ const tell = async (server: Server, ca?: string): Promise<void> => {
 if (part === "upstream") {
   const body = JSON.stringify({ id: "ch_1", paid: true, note: "x".repeat(1000) });
   const answer = { "content-type": "application/json", "content-length": body.length };
-  await tell(createServer((_request, response) => response.writeHead(200, answer).end(body)));
+  await listenAndReport(createServer((_request, response) => response.writeHead(200, answer).end(body)));
 } else if (part === "pipe") {
   const { cert, key } = makeCertificate({ commonName: "pipe", names: ["127.0.0.1"] });
   const { port } = new URL(upstream);
@@ -39,7 +39,7 @@ if (part === "upstream") {
     });
     asked.pipe(sent);
   });
-  await tell(piping, cert);
+  await listenAndReport(piping, cert);
 } else if (part === "reply-from") {
   const { cert, key } = makeCertificate({ commonName: "reply-from", names: ["127.0.0.1"] });
   const app = fastify({ https: { cert, key } });

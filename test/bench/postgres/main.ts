@@ -51,7 +51,7 @@ await db.admin.query(`
 await db.advance(resource, token);
 
 /** CPU seconds of all finished sessions, which the kernel adds to the postmaster's child times. */
-const spent = (): number => {
+const sessionCpuSeconds = (): number => {
   const fields = readFileSync(`/proc/${server.pid}/stat`, "utf8")
     .replace(/^.*\) /, "")
     .split(" ");
@@ -69,13 +69,13 @@ interface Cost {
   work: number;
 }
 
-const costOf = async (name: string, script: string, clients: number): Promise<Cost> => {
+const measureCost = async (name: string, script: string, clients: number): Promise<Cost> => {
   const file = path.join(lab.folder, `${name}.sql`);
   writeFileSync(file, script);
   chmodSync(file, 0o644);
   const args = ["-n", "-M", "prepared", "-h", "127.0.0.1", "-p", String(server.port), "-U", "worker"];
   const load = ["-c", String(clients), "-j", "1", "-T", values.seconds, "-f", file, db.name];
-  const [idle, before] = [processes(), spent()];
+  const [idle, before] = [processes(), sessionCpuSeconds()];
   const { stdout } = await run(path.join(serverPrograms(), "pgbench"), [...args, ...load], {
     env: serverEnvironment(),
   });
@@ -83,7 +83,7 @@ const costOf = async (name: string, script: string, clients: number): Promise<Co
   const done = Number(/transactions actually processed: (\d+)/.exec(stdout)?.[1]);
   return {
     time: clients / Number(/tps = ([\d.]+)/.exec(stdout)?.[1]),
-    work: (spent() - before) / done,
+    work: (sessionCpuSeconds() - before) / done,
   };
 };
 
@@ -116,7 +116,7 @@ const ratios = (guarded: readonly number[], plain: readonly number[]): string =>
   return `${show(0.5)} (${show(0)} – ${show(1)})`;
 };
 
-const pairsOf = async (name: keyof typeof forms): Promise<string[][]> => {
+const measurePairs = async (name: keyof typeof forms): Promise<string[][]> => {
   const { title, clients, plain, guarded } = forms[name];
   const lines: string[][] = [];
   for (const count of clients) {
@@ -125,7 +125,7 @@ const pairsOf = async (name: keyof typeof forms): Promise<string[][]> => {
       for (const table of ["guarded", "plain", "fenceline.mark"]) await db.admin.query(`vacuum ${table}`);
       const sides = pair % 2 === 0 ? (["plain", "guarded"] as const) : (["guarded", "plain"] as const);
       for (const side of sides)
-        costs[side].push(await costOf(`${name}-${side}`, side === "plain" ? plain : guarded, count));
+        costs[side].push(await measureCost(`${name}-${side}`, side === "plain" ? plain : guarded, count));
     }
     const each = (side: keyof typeof costs, of: keyof Cost) => costs[side].map((cost) => cost[of]);
     const micros = (side: keyof typeof costs, of: keyof Cost) =>
@@ -186,7 +186,7 @@ console.log(
 );
 const lines: string[][] = [];
 for (const name of ["single", "transaction", "rows"] as const)
-  if (only.includes(name)) lines.push(...(await pairsOf(name)));
+  if (only.includes(name)) lines.push(...(await measurePairs(name)));
 if (lines.length > 0)
   table(["form", "clients", "time", "server's work", "time, plain", "work, plain", "work, guarded"], lines);
 

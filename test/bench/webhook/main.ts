@@ -22,7 +22,7 @@ const seconds = Number(values.seconds);
 const connections = Number(values.connections);
 const goal = 0.7;
 /** Warm-up requests. Until then, V8's compiler competes with the clients for CPU. */
-const warmMany = 20_000;
+const warmupRequests = 20_000;
 const turnMs = 200;
 
 /** Container of a typical Deployment pod, with environment variables, mounts and API server defaults. */
@@ -71,7 +71,7 @@ const start = async (...args: string[]): Promise<Server> => {
 };
 
 /** Sends one review and returns the response length. */
-const ask = ({ port, agent }: Server): Promise<number> =>
+const sendReview = ({ port, agent }: Server): Promise<number> =>
   new Promise((resolve, reject) => {
     const headers = { "content-type": "application/json", "content-length": Buffer.byteLength(body) };
     const sent = request(
@@ -98,7 +98,7 @@ const run = async (server: Server, ms: number): Promise<void> => {
   const one = async (): Promise<void> => {
     while (performance.now() < until) {
       const started = performance.now();
-      await ask(server);
+      await sendReview(server);
       server.samples.push(performance.now() - started);
     }
   };
@@ -108,11 +108,11 @@ const run = async (server: Server, ms: number): Promise<void> => {
 };
 
 const webhook = await start("webhook");
-const bytes = await ask(webhook);
+const bytes = await sendReview(webhook);
 const echo = await start("echo", String(bytes));
 const servers = [echo, webhook];
 for (const server of servers) {
-  while (server.samples.length < warmMany) await run(server, turnMs);
+  while (server.samples.length < warmupRequests) await run(server, turnMs);
   Object.assign(server, { samples: [], rates: [], cpu: 0 });
 }
 for (let turn = 0; turn < (seconds * 1000) / turnMs; turn++)

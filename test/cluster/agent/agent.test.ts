@@ -1,11 +1,11 @@
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type AgentOptions, type AgentProcess, endAgents, startAgent } from "../../support/agent/agent.ts";
+import { type AgentOptions, type AgentProcess, killAgents, startAgent } from "../../support/agent/agent.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
-import { leaseOf, readyResource } from "../coordinator/support.ts";
+import { fetchLease, readyResource } from "../coordinator/support.ts";
 
 /** Dedicated cluster, because controllers elect one leader per cluster. */
 let cluster: Lab;
@@ -21,10 +21,10 @@ afterAll(async () => {
   await controller?.stop();
   await cluster?.[Symbol.asyncDispose]();
 });
-afterEach(endAgents);
+afterEach(killAgents);
 
 /** Starts an agent configured as the sidecar of the named pod. */
-const agentOf = async (
+const startPodAgent = async (
   resource: string,
   who: string,
   more: Partial<AgentOptions> = {},
@@ -36,7 +36,7 @@ const agentOf = async (
     tokenFile: await workerToken(cluster, namespace, who),
     namespace,
     resources: name,
-    folder: join(cluster.access.cache, `${namespace}-${who}`),
+    directory: join(cluster.access.cache, `${namespace}-${who}`),
     ...more,
     env: { FENCELINE_LABEL: who, ...more.env },
   });
@@ -45,20 +45,20 @@ const agentOf = async (
 describe("agent with a real coordinator", () => {
   it("acquires and renews through the coordinator, and releases on SIGTERM", async () => {
     const resource = await readyResource(cluster, { lease: { durationSeconds: 3 } });
-    const first = await agentOf(resource, "first");
+    const first = await startPodAgent(resource, "first");
     const { token } = await first.in("held");
-    const lease = await leaseOf(cluster, resource);
+    const lease = await fetchLease(cluster, resource);
     expect(lease.metadata.annotations["fenceline.dev/token"]).toBe(token);
     await expect.poll(() => first.file("orders/token")).toBe(token);
 
-    const second = await agentOf(resource, "second");
+    const second = await startPodAgent(resource, "second");
     await expect
       .poll(() => second.get("/v1/holdings/orders").then(({ body }) => body["waitingFor"]))
       .toBeDefined();
     const start = second.probe("/startupz");
     // Wait for a renewal.
     await expect
-      .poll(async () => (await leaseOf(cluster, resource)).spec.renewTime, { timeout: 20_000 })
+      .poll(async () => (await fetchLease(cluster, resource)).spec.renewTime, { timeout: 20_000 })
       .not.toBe(lease.spec.renewTime);
 
     first.child.kill("SIGTERM");

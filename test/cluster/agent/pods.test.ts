@@ -12,7 +12,7 @@ import { exited, running } from "../../support/pod-status.ts";
 import { patched } from "../../support/json-patch.ts";
 import { optedIn, settings } from "../../support/pods.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
-import { leaseOf, readyResource } from "../coordinator/support.ts";
+import { fetchLease, readyResource } from "../coordinator/support.ts";
 
 /** Dedicated cluster, because controllers elect one leader per cluster. */
 let cluster: Lab;
@@ -30,7 +30,7 @@ afterAll(async () => {
 });
 
 /** Creates an injected pod, which no kubelet runs, and returns a caller with its bearer token. */
-const podOf = async (resource: string, name: string, spec: object = {}): Promise<Caller> => {
+const createPodCaller = async (resource: string, name: string, spec: object = {}): Promise<Caller> => {
   const [namespace = ""] = resource.split("/");
   await workerToken(cluster, namespace, "worker");
   const bare = optedIn({}, { serviceAccountName: "worker", terminationGracePeriodSeconds: 0, ...spec });
@@ -91,7 +91,7 @@ it("admits an injected pod under the AlwaysPullImages admission plugin", async (
 it("keeps the lease while a sidecar drains, and reports that state only to the pod itself", async () => {
   const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
   const initContainers = [{ name: "proxy", image: "proxy:1", restartPolicy: "Always" }];
-  const pod = await podOf(resource, "draining", { initContainers });
+  const pod = await createPodCaller(resource, "draining", { initContainers });
   const user = makeCaller({
     ...controller,
     bearer: await cluster.token({ namespace: resource.split("/")[0] ?? "", sa: "worker", audience }),
@@ -114,8 +114,8 @@ it("keeps the lease while a sidecar drains, and reports that state only to the p
 describe("release by the controller", () => {
   it("releases the lease and grants the next waiter when the application containers have exited", async () => {
     const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
-    const first = await podOf(resource, "first");
-    const second = await podOf(resource, "second");
+    const first = await createPodCaller(resource, "first");
+    const second = await createPodCaller(resource, "second");
     const held = heldBy(await first.acquire(resource));
     await first.renew(resource, held);
     const waiting = second.acquire(resource, { waitMs: 30_000 });
@@ -124,7 +124,7 @@ describe("release by the controller", () => {
     await report(resource, "first", { phase: "Failed" });
     await report(resource, "second", { phase: "Running" });
     expect((await first.renew(resource, held)).status).toBe(200);
-    expect((await leaseOf(cluster, resource)).spec.holderIdentity).toContain(held.attempt);
+    expect((await fetchLease(cluster, resource)).spec.holderIdentity).toContain(held.attempt);
 
     await report(resource, "first", { containerStatuses: [ended("app", 137)] });
     const granted = await waiting;
@@ -137,7 +137,7 @@ describe("release by the controller", () => {
     // A force-deleted pod may still be running, so its lease must expire.
     const [namespace = ""] = resource.split("/");
     await cluster.kubectl(["delete", "pod", "second", "-n", namespace, "--force", "--grace-period=0"]);
-    const third = await podOf(resource, "third");
+    const third = await createPodCaller(resource, "third");
     const answer = await third.acquire(resource, { waitMs: 1000 });
     expect(answer).toMatchObject({ status: 409, body: { code: "busy" } });
     await Promise.all([first.close(), second.close(), third.close()]);

@@ -3,7 +3,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { cli } from "../../unit/cli/in-process.ts";
-import { endAll, fenceline, type Run } from "../../unit/cli/fenceline.ts";
+import { killAllRuns, fenceline, type Run } from "../../unit/cli/fenceline.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
@@ -24,10 +24,10 @@ afterAll(async () => {
   await controller?.stop();
   await cluster?.[Symbol.asyncDispose]();
 });
-afterEach(endAll);
+afterEach(killAllRuns);
 
 /** Creates a namespace with one ready resource. */
-const resourceIn = async (
+const createResource = async (
   name: string,
   spec: object = { lease: { durationSeconds: 3 } },
 ): Promise<string> => {
@@ -82,16 +82,16 @@ interface State {
   leaseExpiry: string | null;
   updated: string | null;
 }
-const stateOf = async (namespace: string): Promise<State> =>
+const readState = async (namespace: string): Promise<State> =>
   JSON.parse((await cli(["get", `${namespace}/orders`, ...onCluster(), "-o", "json"])).stdout) as State;
 
 describe("exec under contention", () => {
   it("the waiter takes over with a higher token when the holder exits", async () => {
-    const namespace = await resourceIn("cli-fight");
+    const namespace = await createResource("cli-fight");
     const first = await exec(namespace, "alice", worker);
-    await first.says("works with");
+    await first.waitForOutput("works with");
     const second = await exec(namespace, "bob", worker);
-    await second.says("waiting for alice");
+    await second.waitForOutput("waiting for alice");
     expect(second.stdout()).toBe("");
     await expect
       .poll(async () => (await cli(["why", `${namespace}/orders`, ...onCluster()])).stdout, {
@@ -101,7 +101,7 @@ describe("exec under contention", () => {
     first.child.kill("SIGTERM");
     expect(await first.ended).toBe(143);
     expect(first.stderr()).toContain("released token");
-    await second.says("works with");
+    await second.waitForOutput("works with");
     expect(tokenOf(second)).toBeGreaterThan(tokenOf(first));
     const table = await cli(["get", `${namespace}/orders`, ...onCluster()]);
     expect(table.stdout).toMatch(/^NAME +HOLDER +TOKEN +GUARANTEE +READY +AGE\n/);
@@ -111,32 +111,32 @@ describe("exec under contention", () => {
   });
 
   it("a holder paused past its deadline loses the lease and stops its command", async () => {
-    const namespace = await resourceIn("cli-stop");
+    const namespace = await createResource("cli-stop");
     const first = await exec(namespace, "alice", worker);
-    await first.says("works with");
+    await first.waitForOutput("works with");
     first.child.kill("SIGSTOP");
     const second = await exec(namespace, "bob", worker);
-    await second.says("works with");
+    await second.waitForOutput("works with");
     expect(tokenOf(second)).toBeGreaterThan(tokenOf(first));
     first.child.kill("SIGCONT");
     expect(await first.ended).toBe(122);
     expect(first.stderr()).toContain("lost (deadline)");
-    expect((await stateOf(namespace)).holderLabel).toBe("bob");
+    expect((await readState(namespace)).holderLabel).toBe("bob");
   });
 
   it("--no-wait reports the holder and exits 121", async () => {
-    const namespace = await resourceIn("cli-busy");
+    const namespace = await createResource("cli-busy");
     const first = await exec(namespace, "alice", worker);
-    await first.says("works with");
+    await first.waitForOutput("works with");
     const second = await exec(namespace, "bob", worker, ["--no-wait"]);
     expect(await second.ended).toBe(121);
     expect(second.stderr()).toMatch(/alice \(token \d+\) holds the lease since/);
   });
 
   it("a force-release stops the command and records the reason", async () => {
-    const namespace = await resourceIn("cli-force");
+    const namespace = await createResource("cli-force");
     const first = await exec(namespace, "alice", worker);
-    await first.says("works with");
+    await first.waitForOutput("works with");
     const operator = await access(namespace, "operator");
     const release = ["release", `${namespace}/orders`, "--force", "--reason", "maintenance", ...operator];
     const refused = await cli(release);
@@ -183,7 +183,7 @@ describe("exec with a kubeconfig and a service account", () => {
     ]);
 
   it("requests a bearer token for the service account and uses it", async () => {
-    const namespace = await resourceIn("cli-account");
+    const namespace = await createResource("cli-account");
     await workerToken(cluster, namespace, "carol");
     const run = withAccount(namespace, ["sh", "-c", 'echo "works with $FENCELINE_TOKEN"']);
     expect(await run.ended).toBe(0);
@@ -191,7 +191,7 @@ describe("exec with a kubeconfig and a service account", () => {
   });
 
   it("prints one line and exits 124 if the service account does not exist", async () => {
-    const namespace = await resourceIn("cli-noaccount");
+    const namespace = await createResource("cli-noaccount");
     const run = withAccount(namespace, ["true"]);
     expect(await run.ended).toBe(124);
     expect(run.stderr()).toMatch(
@@ -213,7 +213,7 @@ describe("invalid bearer tokens", () => {
       },
     ],
   ])("%s: exits 123 or 124 with one line that omits the bearer token", async (name, make) => {
-    const namespace = await resourceIn(`cli-bearer-${name.replaceAll(/[^a-z]/g, "")}`);
+    const namespace = await createResource(`cli-bearer-${name.replaceAll(/[^a-z]/g, "")}`);
     const token = await make(namespace);
     const file = join(cluster.kubeconfig, "..", `${namespace}.bad-token`);
     await writeFile(file, token);
@@ -236,7 +236,7 @@ describe("invalid bearer tokens", () => {
   });
 
   it("exits 124 for missing permissions or an unknown resource", async () => {
-    const namespace = await resourceIn("cli-rights");
+    const namespace = await createResource("cli-rights");
     const file = join(cluster.kubeconfig, "..", `${namespace}.token`);
     await writeFile(
       file,
@@ -246,8 +246,8 @@ describe("invalid bearer tokens", () => {
     const run = fenceline(["exec", "--resource", `${namespace}/orders`, ...as, file, "--", "true"]);
     expect(await run.ended).toBe(124);
     expect(run.stderr()).toContain("rejected (forbidden)");
-    const may = await workerToken(cluster, namespace, "alice");
-    const none = fenceline(["exec", "--resource", `${namespace}/none`, ...as, may, "--", "true"]);
+    const workerTokenFile = await workerToken(cluster, namespace, "alice");
+    const none = fenceline(["exec", "--resource", `${namespace}/none`, ...as, workerTokenFile, "--", "true"]);
     expect(await none.ended).toBe(124);
     expect(none.stderr()).toContain("rejected (unknown_resource)");
   });
@@ -255,16 +255,16 @@ describe("invalid bearer tokens", () => {
 
 describe("command output", () => {
   it("get -o json prints id, highest token, owner, expiry and the time of the last change", async () => {
-    const namespace = await resourceIn("cli-json");
-    expect(await stateOf(namespace)).toMatchObject({
+    const namespace = await createResource("cli-json");
+    expect(await readState(namespace)).toMatchObject({
       resource: `${namespace}/orders`,
       highestToken: "0",
       holder: null,
       leaseExpiry: null,
     });
     const run = await exec(namespace, "alice", worker);
-    await run.says("works with");
-    const state = await stateOf(namespace);
+    await run.waitForOutput("works with");
+    const state = await readState(namespace);
     expect(state).toMatchObject({
       resource: `${namespace}/orders`,
       highestToken: tokenOf(run).toString(),
@@ -284,9 +284,9 @@ describe("command output", () => {
   });
 
   it("describe explains Advisory and shows the holder, conditions and transfers", async () => {
-    const namespace = await resourceIn("cli-describe");
+    const namespace = await createResource("cli-describe");
     const run = await exec(namespace, "alice", worker);
-    await run.says("works with");
+    await run.waitForOutput("works with");
     const describeIt = async () =>
       (await cli(["describe", "-n", namespace, "orders", ...onCluster()])).stdout;
     await expect
@@ -301,7 +301,7 @@ describe("command output", () => {
   });
 
   it("kubectl fence accepts flags before and after the subcommand", async () => {
-    const namespace = await resourceIn("cli-plugin");
+    const namespace = await createResource("cli-plugin");
     const before = await cli(["-n", namespace, ...onCluster(), "get"], { plugin: true });
     const after = await cli(["get", "-n", namespace, ...onCluster()], { plugin: true });
     expect(before).toMatchObject({ code: 0, stdout: expect.stringContaining("orders") });
@@ -311,17 +311,17 @@ describe("command output", () => {
   });
 
   it("watch prints ownership changes and omits renewals", async () => {
-    const namespace = await resourceIn("cli-watch");
+    const namespace = await createResource("cli-watch");
     const watch = fenceline(["watch", `${namespace}/orders`, ...onCluster()]);
-    await watch.says("orders");
+    await watch.waitForOutput("orders");
     const run = await exec(namespace, "alice", worker);
-    await watch.says("alice");
-    await run.says("works with");
-    const renewed = async () => (await stateOf(namespace)).updated;
+    await watch.waitForOutput("alice");
+    await run.waitForOutput("works with");
+    const renewed = async () => (await readState(namespace)).updated;
     const before = await renewed();
     await expect.poll(renewed, { timeout: 10_000 }).not.toBe(before);
     const waits = await exec(namespace, "bob", worker);
-    await expect.poll(async () => (await stateOf(namespace)).waiters, { timeout: 10_000 }).toBe(1);
+    await expect.poll(async () => (await readState(namespace)).waiters, { timeout: 10_000 }).toBe(1);
     waits.child.kill("SIGTERM");
     await waits.ended;
     run.child.kill("SIGTERM");
@@ -329,18 +329,18 @@ describe("command output", () => {
     const rows = () => watch.stdout().trimEnd().split("\n");
     await expect.poll(() => rows().at(-1), { timeout: 10_000 }).not.toContain("alice");
     await cluster.kubectl(["delete", "fr/orders", "-n", namespace]);
-    await watch.says("(deleted)");
+    await watch.waitForOutput("(deleted)");
     watch.child.kill("SIGINT");
     expect(await watch.ended).toBe(130);
-    const news = rows().map((row) => row.replace(/^\S+ +/, "").replace(/ +\S+$/, ""));
-    expect(news.filter((row, at) => row === news[at - 1])).toEqual([]);
+    const changes = rows().map((row) => row.replace(/^\S+ +/, "").replace(/ +\S+$/, ""));
+    expect(changes.filter((row, at) => row === changes[at - 1])).toEqual([]);
     expect(watch.stderr()).toBe("");
   });
 
   it("watch -o json prints one JSON object per line", async () => {
-    const namespace = await resourceIn("cli-watchjson");
+    const namespace = await createResource("cli-watchjson");
     const watch = fenceline(["watch", "-n", namespace, "-o", "json", ...onCluster()]);
-    await watch.says("\n");
+    await watch.waitForOutput("\n");
     watch.child.kill("SIGTERM");
     expect(await watch.ended).toBe(143);
     const [line = ""] = watch.stdout().split("\n");
@@ -349,14 +349,14 @@ describe("command output", () => {
 
   it("crds prints manifests that the API server accepts", async () => {
     const { stdout } = await cli(["crds", "--policies"]);
-    const said = await cluster.kubectl(
+    const output = await cluster.kubectl(
       ["apply", "--server-side", "--force-conflicts", "--dry-run=server", "-f", "-"],
       {
         input: stdout,
       },
     );
-    expect(said).toContain("fencedresources.fenceline.dev serverside-applied");
-    expect(said).toContain("validatingadmissionpolicy");
+    expect(output).toContain("fencedresources.fenceline.dev serverside-applied");
+    expect(output).toContain("validatingadmissionpolicy");
     expect((await cli(["crds"])).stdout).not.toContain("AdmissionPolicy");
   });
 });
@@ -364,8 +364,8 @@ describe("command output", () => {
 describe("read errors", () => {
   it("prints one line and exits 1 for an unknown resource", async () => {
     const namespace = await cluster.namespace("cli-none");
-    const said = await cli(["get", `${namespace}/orders`, ...onCluster()]);
-    expect(said).toEqual({
+    const output = await cli(["get", `${namespace}/orders`, ...onCluster()]);
+    expect(output).toEqual({
       code: 1,
       stdout: "",
       stderr: `fenceline: there is no FencedResource ${namespace}/orders: list resources with fenceline get -A\n`,
@@ -378,17 +378,17 @@ describe("read errors", () => {
     ["no file", ["--kubeconfig", "/no/such/file"], 2],
     ["no context", ["--kubeconfig", "KUBECONFIG", "--context", "nowhere"], 2],
   ])("%s: prints one line and exits 2", async (_, flags, code) => {
-    const said = await cli([
+    const output = await cli([
       "get",
       ...flags.map((flag) => (flag === "KUBECONFIG" ? cluster.kubeconfig : flag)),
     ]);
-    expect(said).toMatchObject({ code, stdout: "" });
-    expect(said.stderr).toMatch(/^fenceline: kubeconfig [^\n]*\n$/);
+    expect(output).toMatchObject({ code, stdout: "" });
+    expect(output.stderr).toMatch(/^fenceline: kubeconfig [^\n]*\n$/);
   });
 
   it("prints one line and exits 1 for missing permissions", async () => {
     const kubeconfig = await cluster.credentials("cli-nobody");
-    const said = await cli([
+    const output = await cli([
       "get",
       "-n",
       "default",
@@ -397,8 +397,8 @@ describe("read errors", () => {
       "--context",
       cluster.context,
     ]);
-    expect(said).toMatchObject({ code: 1, stdout: "" });
-    expect(said.stderr).toMatch(/^fenceline: [^\n]*fencedresources[^\n]*\n$/);
+    expect(output).toMatchObject({ code: 1, stdout: "" });
+    expect(output.stderr).toMatch(/^fenceline: [^\n]*fencedresources[^\n]*\n$/);
   });
 
   it("prints one line and exits 6 if the API server is unreachable", async () => {
@@ -406,9 +406,9 @@ describe("read errors", () => {
     const text = await cluster.kubectl(["config", "view", "--minify", "--flatten", "--raw", "-o", "json"]);
     await writeFile(file, text.replaceAll(/https:\/\/127\.0\.0\.1:\d+/g, "https://127.0.0.1:1"));
     for (const verb of ["get", "watch"]) {
-      const said = await cli([verb, "-n", "default", "--kubeconfig", file]);
-      expect(said).toMatchObject({ code: 6, stdout: "" });
-      expect(said.stderr).toMatch(/^fenceline: [^\n]*\n$/);
+      const output = await cli([verb, "-n", "default", "--kubeconfig", file]);
+      expect(output).toMatchObject({ code: 6, stdout: "" });
+      expect(output.stderr).toMatch(/^fenceline: [^\n]*\n$/);
     }
   });
 });
@@ -428,7 +428,7 @@ describe("an operator with a client certificate", { timeout: 90_000 }, () => {
     ]);
 
   it("retries a task under their own name, and only where RBAC allows it", async () => {
-    const namespace = await resourceIn("operator");
+    const namespace = await createResource("operator");
     await cluster.apply({
       apiVersion: "fenceline.dev/v1alpha1",
       kind: "FencedTask",

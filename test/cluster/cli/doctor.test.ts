@@ -16,7 +16,7 @@ import { type PostgresServer, startServer } from "../../harness/postgres-servers
 import { type Controller, startController } from "../../support/fenceline/install.ts";
 import { type FencedDatabase, fencedDatabase } from "../../support/postgres/world.ts";
 import { cli } from "../../unit/cli/in-process.ts";
-import { fencedBy, mayRead, secretOf } from "../postgres/support.ts";
+import { buildFencedResource, secretReaderRbac, buildSecret } from "../postgres/support.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
 const system = "fenceline-system";
@@ -26,7 +26,7 @@ collectOnFailure(() => cluster);
 let controller: Controller;
 let shop: string;
 let programs: string;
-let folder: Awaited<ReturnType<typeof makeLab>>;
+let databaseLab: Awaited<ReturnType<typeof makeLab>>;
 let server: PostgresServer;
 let database: FencedDatabase;
 
@@ -47,8 +47,8 @@ const startCluster = async () => {
 };
 
 const startDatabase = async () => {
-  folder = await makeLab();
-  server = await startServer(folder);
+  databaseLab = await makeLab();
+  server = await startServer(databaseLab);
   database = await fencedDatabase(server);
 };
 
@@ -108,11 +108,11 @@ afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
   await database?.[Symbol.asyncDispose]();
   await server?.[Symbol.asyncDispose]();
-  await folder?.[Symbol.asyncDispose]();
+  await databaseLab?.[Symbol.asyncDispose]();
 });
 
 /** Runs doctor and returns the checks that did not pass. */
-const diagnosis = async (...flags: string[]): Promise<CheckReport[]> => {
+const diagnose = async (...flags: string[]): Promise<CheckReport[]> => {
   const onCluster = ["--kubeconfig", cluster.kubeconfig, "--context", cluster.context];
   const { stdout, stderr } = await cli(["doctor", "-o", "json", ...flags, ...onCluster], {
     version: "0.1.0",
@@ -120,7 +120,7 @@ const diagnosis = async (...flags: string[]): Promise<CheckReport[]> => {
   expect(stderr).toBe("");
   return (JSON.parse(stdout) as { checks: CheckReport[] }).checks.filter(({ result }) => result !== "ok");
 };
-const troubles = () => diagnosis("--as", `${shop}/worker`, "-n", shop);
+const diagnoseWorker = () => diagnose("--as", `${shop}/worker`, "-n", shop);
 
 const shell = (command: string) =>
   promisify(execFile)("sh", ["-c", command], {
@@ -135,7 +135,7 @@ const shell = (command: string) =>
       PGDATABASE: database.name,
     },
   });
-const follow = async (found: readonly CheckReport[]) => {
+const runHints = async (found: readonly CheckReport[]) => {
   for (const { hint } of found.flatMap(({ findings }) => findings)) await shell(hint);
 };
 
@@ -158,18 +158,19 @@ it("prints commands that fix a missing guard and missing controller and worker p
     if (table !== "bin")
       await database.admin.query("select fenceline.guard($1::regclass, $2)", [table, guarded.resource]);
     await cluster.apply(
-      secretOf(namespace, "db", server.url(login, database.name)),
-      ...(table === "stock" ? [] : mayRead(namespace, "db")),
-      fencedBy(guarded, {}),
+      buildSecret(namespace, "db", server.url(login, database.name)),
+      ...(table === "stock" ? [] : secretReaderRbac(namespace, "db")),
+      buildFencedResource(guarded, {}),
     );
   }
   const urlFile = path.join(programs, "reader.url");
   await writeFile(urlFile, server.url("reader", database.name));
-  const look = () => diagnosis("--database-url-file", urlFile);
+  const diagnoseDatabase = () => diagnose("--database-url-file", urlFile);
   let found: CheckReport[] = [];
   await expect
     .poll(
-      async () => (found = await look()).flatMap(({ findings }) => findings).map(({ message }) => message),
+      async () =>
+        (found = await diagnoseDatabase()).flatMap(({ findings }) => findings).map(({ message }) => message),
       within,
     )
     .toEqual([
@@ -178,8 +179,8 @@ it("prints commands that fix a missing guard and missing controller and worker p
       expect.stringMatching(/^shelf-.*database role lacks permission to manage the boundary$/),
       expect.stringMatching(/^stock-.*Fenceline may not read Secret stock-/),
     ]);
-  await follow(found);
-  expect((await look()).map(({ code }) => code)).not.toContain("FL016");
+  await runHints(found);
+  expect((await diagnoseDatabase()).map(({ code }) => code)).not.toContain("FL016");
 });
 
 it.each<[string, string, () => string]>([
@@ -224,13 +225,13 @@ it.each<[string, string, () => string]>([
         `kubectl replace -f - --as=system:serviceaccount:${system}:fenceline-controller`,
       ].join(" | "),
   ],
-])("%s: %s prints the command that fixes it", async (_, code, spoil) => {
-  await shell(spoil());
+])("%s: %s prints the command that fixes it", async (_, code, breakCommand) => {
+  await shell(breakCommand());
   let found: CheckReport[] = [];
-  const find = async () => (found = await troubles()).filter(({ result }) => result !== "unknown");
+  const find = async () => (found = await diagnoseWorker()).filter(({ result }) => result !== "unknown");
   await expect.poll(async () => (await find()).map((check) => check.code), within).toEqual([code]);
-  await follow(found);
-  await expect.poll(troubles, within).toEqual([]);
+  await runHints(found);
+  await expect.poll(diagnoseWorker, within).toEqual([]);
 });
 
 it("detects clock skew from a node's Lease until the clock is corrected", async () => {
@@ -242,16 +243,16 @@ it("detects clock skew from a node's Lease until the clock is corrected", async 
       spec: { renewTime: new Date(Date.now() + ms).toISOString().replace("Z", "000Z") },
     });
   await renew(3_630_000);
-  expect(await troubles()).toMatchObject([
+  expect(await diagnoseWorker()).toMatchObject([
     { code: "FL003", findings: [{ message: expect.stringContaining("node node-1 is 60m ahead") }] },
   ]);
   await renew(0);
-  expect(await troubles()).toEqual([]);
+  expect(await diagnoseWorker()).toEqual([]);
 });
 
 it("detects a webhook that times out", async () => {
   controller.child.kill("SIGSTOP");
-  const found = await troubles();
+  const found = await diagnoseWorker();
   controller.child.kill("SIGCONT");
   expect(found).toMatchObject([
     { code: "FL015", findings: [{ message: expect.stringContaining("(context deadline exceeded)") }] },
@@ -260,10 +261,10 @@ it("detects a webhook that times out", async () => {
 
 it("reports checks as not checked when permissions are missing", async () => {
   const kubeconfig = await cluster.credentials("doctor-nobody");
-  const said = await cli(["doctor", "--kubeconfig", kubeconfig, "--context", cluster.context]);
-  expect(said.code).toBe(0);
-  expect(said.stdout.match(/^ {2}ok .*/gm)).toEqual([expect.stringContaining("FL001")]);
-  expect(said.stdout.match(/^ {2}not checked /gm)).toHaveLength(15);
+  const output = await cli(["doctor", "--kubeconfig", kubeconfig, "--context", cluster.context]);
+  expect(output.code).toBe(0);
+  expect(output.stdout.match(/^ {2}ok .*/gm)).toEqual([expect.stringContaining("FL001")]);
+  expect(output.stdout.match(/^ {2}not checked /gm)).toHaveLength(15);
 });
 
 it("support-bundle collects resources, Leases, sequences, events and configuration", async () => {
@@ -279,4 +280,4 @@ it("support-bundle collects resources, Leases, sequences, events and configurati
 });
 
 it("passes all checks once the controller has detected the database fixes", () =>
-  expect.poll(() => diagnosis(), { timeout: 45_000 }).toEqual([]));
+  expect.poll(() => diagnose(), { timeout: 45_000 }).toEqual([]));

@@ -13,10 +13,10 @@ import { stringify } from "yaml";
 import { findAssets } from "../../harness/local-cluster/api.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "kubeconfig-"));
+const directory = mkdtempSync(join(tmpdir(), "kubeconfig-"));
 const file = (name: string, content: string): string => {
-  writeFileSync(join(folder, name), content);
-  return join(folder, name);
+  writeFileSync(join(directory, name), content);
+  return join(directory, name);
 };
 
 const ca = makeCertificate({ commonName: "ca" });
@@ -26,7 +26,7 @@ const alice = makeCertificate({ commonName: "alice", issuer: ca });
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
 /** The first request that the local server received. */
-interface Seen {
+interface ReceivedRequest {
   authorization?: string | undefined;
   certificate?: string | undefined;
   as?: string | undefined;
@@ -34,12 +34,12 @@ interface Seen {
   /** Proxies that the request passed through, with their targets. */
   through: string[];
 }
-let came: Omit<Seen, "through"> | undefined;
+let received: Omit<ReceivedRequest, "through"> | undefined;
 let through: string[] = [];
 
-const answer = ({ headers, socket }: IncomingMessage, response: ServerResponse) => {
+const handleRequest = ({ headers, socket }: IncomingMessage, response: ServerResponse) => {
   const peer = "getPeerCertificate" in socket ? (socket as TLSSocket).getPeerCertificate() : undefined;
-  came ??= {
+  received ??= {
     authorization: headers.authorization,
     certificate: peer?.subject?.CN?.toString(),
     as: headers["impersonate-user"]?.toString(),
@@ -69,9 +69,9 @@ const couple = (one: Socket, other: Socket) => {
 beforeAll(async () => {
   kubectl = join(await findAssets(), "kubectl");
   ports.api = await listen(
-    createHttps({ ...serving, ca: ca.cert, requestCert: true, rejectUnauthorized: false }, answer),
+    createHttps({ ...serving, ca: ca.cert, requestCert: true, rejectUnauthorized: false }, handleRequest),
   );
-  ports.plain = await listen(createHttp(answer));
+  ports.plain = await listen(createHttp(handleRequest));
   const proxy = createHttp();
   proxy.on("connect", ({ url = "" }: IncomingMessage, socket: Socket) => {
     through.push(`http ${url}`);
@@ -97,7 +97,7 @@ beforeAll(async () => {
 afterAll(() => {
   for (const socket of sockets) socket.destroy();
   for (const server of servers) server.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 interface Row {
@@ -111,41 +111,41 @@ interface Row {
 }
 
 const apiVersion = "client.authentication.k8s.io/v1";
-const told = join(folder, "told");
+const execInfoFile = join(directory, "told");
 /** An exec plugin with a path relative to the kubeconfig. */
 const plugin = (more: Record<string, unknown> = {}) => ({
   exec: { apiVersion, command: "./bin/login", interactiveMode: "Never", ...more },
 });
 const printed = { apiVersion, kind: "ExecCredential", status: { token: "of-plugin" } };
-mkdirSync(join(folder, "bin"));
+mkdirSync(join(directory, "bin"));
 const script = `#!/bin/sh
-printf %s "$KUBERNETES_EXEC_INFO" > ${told}
+printf %s "$KUBERNETES_EXEC_INFO" > ${execInfoFile}
 echo "log in as $WHO" >&2
 echo '${JSON.stringify(printed)}'
 `;
 chmodSync(file("bin/login", script), 0o755);
 
-const forget = () => {
-  came = undefined;
+const resetRecording = () => {
+  received = undefined;
   through = [];
-  rmSync(told, { force: true });
+  rmSync(execInfoFile, { force: true });
 };
 
 /** Returns the request that the server received, the plugin's input and the plugin's prompt. */
 const run = async (program: string, args: string[], env: Record<string, string>) => {
-  forget();
+  resetRecording();
   const child = spawn(program, args, {
-    cwd: folder,
-    env: { PATH: process.env["PATH"], HOME: folder, KUBERC: "off", KUBECONFIG: "config", ...env },
+    cwd: directory,
+    env: { PATH: process.env["PATH"], HOME: directory, KUBERC: "off", KUBECONFIG: "config", ...env },
     stdio: ["ignore", "ignore", "pipe"],
   });
-  let said = "";
-  child.stderr.setEncoding("utf8").on("data", (text: string) => (said += text));
+  let output = "";
+  child.stderr.setEncoding("utf8").on("data", (text: string) => (output += text));
   await once(child, "close");
   return {
-    seen: came === undefined ? "refused" : { ...came, through: [...new Set(through)] },
-    info: existsSync(told) ? (JSON.parse(readFileSync(told, "utf8")) as unknown) : undefined,
-    asked: /log in as .*/.exec(said)?.[0],
+    seen: received === undefined ? "refused" : { ...received, through: [...new Set(through)] },
+    info: existsSync(execInfoFile) ? (JSON.parse(readFileSync(execInfoFile, "utf8")) as unknown) : undefined,
+    asked: /log in as .*/.exec(output)?.[0],
   };
 };
 
@@ -153,7 +153,7 @@ const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 const api = (port = ports.api, host = "127.0.0.1") => `https://${host}:${port}`;
 const missing = { "certificate-authority-data": undefined };
 
-const rows: [name: string, row: () => Row, want: Partial<Seen> | "refused", asked?: string][] = [
+const rows: [name: string, row: () => Row, want: Partial<ReceivedRequest> | "refused", asked?: string][] = [
   ["a token", () => ({}), bearer("a")],
   [
     "prefers tokenFile to token",

@@ -20,7 +20,7 @@ import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { pathOf } from "../../support/fenceline/caller.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
-import { callerFor, leaseOf, readyResource } from "../coordinator/support.ts";
+import { callerFor, fetchLease, readyResource } from "../coordinator/support.ts";
 
 /** Dedicated cluster, because controllers elect one leader per cluster. */
 let cluster: Lab;
@@ -69,7 +69,7 @@ const force = async (resource: string): Promise<void> => {
   await operator.close();
 };
 
-const failureOf = (work: Promise<unknown>): Promise<unknown> =>
+const captureError = (work: Promise<unknown>): Promise<unknown> =>
   work.then(
     (value) => `expected a failure, got ${String(value)}`,
     (error: unknown) => error,
@@ -83,22 +83,22 @@ it("acquires, renews and releases, and the next holder gets a higher token", asy
   const client = await clientFor(resource);
   const holding = await acquire(client, resource, { label: "import job" });
   expect(holding).toMatchObject({ resource, token: 1n, guarantee: "Advisory" });
-  const busy = await failureOf(acquire(client, resource, { waitMs: 0 }));
+  const busy = await captureError(acquire(client, resource, { waitMs: 0 }));
   expect(busy).toBeInstanceOf(HoldBusy);
   expect(exitCodeOf(busy)).toBe(3);
-  const before = (await leaseOf(cluster, resource)).spec.renewTime;
-  await expect.poll(async () => (await leaseOf(cluster, resource)).spec.renewTime).not.toBe(before);
+  const before = (await fetchLease(cluster, resource)).spec.renewTime;
+  await expect.poll(async () => (await fetchLease(cluster, resource)).spec.renewTime).not.toBe(before);
   expect(holding.state()).toBe("held");
   expect(await holding.release()).toEqual({ kind: "released" });
   expect(await withHolding(client, resource, async ({ token }) => token)).toBe(2n);
-  expect((await leaseOf(cluster, resource)).spec.holderIdentity ?? "").toBe("");
+  expect((await fetchLease(cluster, resource)).spec.holderIdentity ?? "").toBe("");
 });
 
 it("a force-release aborts the work and discards its result", async () => {
   const resource = await readyResource(cluster);
   const client = await clientFor(resource);
   const begun = Promise.withResolvers<void>();
-  const running = failureOf(
+  const running = captureError(
     withHolding(client, resource, async (_, signal) => {
       begun.resolve();
       await aborted(signal);
@@ -116,7 +116,7 @@ it("a force-release aborts the work and discards its result", async () => {
 it("throws HoldRefused for an unknown resource", async () => {
   const resource = await readyResource(cluster);
   const client = await clientFor(resource);
-  const error = await failureOf(acquire(client, resource.replace(/orders$/, "nothing")));
+  const error = await captureError(acquire(client, resource.replace(/orders$/, "nothing")));
   expect(error).toBeInstanceOf(HoldRefused);
   expect(exitCodeOf(error)).toBe(1);
 });
@@ -157,5 +157,5 @@ it("a waiter becomes leader with a higher token when the leader's process dies",
   expect(tokens[1]).toBeGreaterThan(tokens[0] ?? 0n);
   stop.abort();
   await campaign;
-  expect((await leaseOf(cluster, resource)).spec.holderIdentity ?? "").toBe("");
+  expect((await fetchLease(cluster, resource)).spec.holderIdentity ?? "").toBe("");
 });

@@ -6,10 +6,10 @@ import { kubeApiContract } from "../../contract/kube-api.ts";
 import { kubeWatchContract } from "../../contract/kube-watch.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { asController } from "../controller/account.ts";
-import { enforced } from "../policies/support.ts";
+import { installAndEnforcePolicies } from "../policies/support.ts";
 
 const cluster = sharedCluster();
-await enforced(cluster);
+await installAndEnforcePolicies(cluster);
 const account = await asController(cluster);
 const admin = makeTransport({
   access: loadKubeConfig({ from: "file", path: cluster.kubeconfig, context: cluster.context }, systemClock),

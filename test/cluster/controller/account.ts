@@ -24,8 +24,8 @@ export const asController = async (cluster: Cluster): Promise<Account> => {
   const ca = Buffer.from(config.clusters[0].cluster["certificate-authority-data"], "base64").toString();
   const token = await cluster.token({ namespace: systemNamespace, sa: systemAccount });
   const proxy = await startHttpProxy({ target: cluster.server, tls: { ca } });
-  const folder = await mkdtemp(join(tmpdir(), "fenceline-account-"));
-  const path = join(folder, "kubeconfig");
+  const directory = await mkdtemp(join(tmpdir(), "fenceline-account-"));
+  const path = join(directory, "kubeconfig");
   await writeFile(path, proxy.kubeconfig({ token }), { mode: 0o600 });
   const transport = makeTransport({
     access: loadKubeConfig({ from: "file", path }, systemClock),
@@ -38,7 +38,7 @@ export const asController = async (cluster: Cluster): Promise<Account> => {
     async [Symbol.asyncDispose]() {
       await transport.close();
       await proxy.close();
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     },
   };
 };

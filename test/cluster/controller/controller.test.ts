@@ -16,7 +16,7 @@ import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type ControllerProcess, startController } from "../../support/controller.ts";
 import { resource } from "../crds/support.ts";
-import { enforced } from "../policies/support.ts";
+import { installAndEnforcePolicies } from "../policies/support.ts";
 import { type Account, asController } from "./account.ts";
 
 let lab: Lab;
@@ -53,7 +53,7 @@ const end = async () => {
 
 beforeAll(async () => {
   lab = await startApi();
-  await enforced(lab);
+  await installAndEnforcePolicies(lab);
   account = await asController(lab);
   other = await asController(lab);
   begin();
@@ -75,7 +75,7 @@ const actor = (name = "orders", ns = namespace) =>
 
 const read = async (name = "orders", ns = namespace): Promise<FencedResource> =>
   JSON.parse(await lab.kubectl(["get", "fr", name, "-n", ns, "-o", "json"]));
-const leaseOf = async (name = "orders", ns = namespace): Promise<LeaseObject> =>
+const readLease = async (name = "orders", ns = namespace): Promise<LeaseObject> =>
   JSON.parse(await lab.kubectl(["get", "lease", leaseName(name), "-n", ns, "-o", "json"]));
 const condition = async (type: string, name = "orders", ns = namespace) =>
   (await read(name, ns)).status?.conditions?.find((condition) => condition.type === type);
@@ -83,7 +83,7 @@ const condition = async (type: string, name = "orders", ns = namespace) =>
 const eventually = { timeout: 30_000, interval: 100 };
 const ready = (name = "orders", ns = namespace) =>
   expect.poll(() => condition("Ready", name, ns), eventually).toMatchObject({ status: "True" });
-const shown = (attempt: HolderId | undefined) =>
+const waitForHolder = (attempt: HolderId | undefined) =>
   expect.poll(async () => (await read()).status?.holder?.identity, eventually).toBe(attempt);
 
 const apply = async (spec: object = {}) => {
@@ -91,7 +91,7 @@ const apply = async (spec: object = {}) => {
 };
 
 /** Returns the namespace's events in order. */
-const story = async (): Promise<{ reason: string; note: string }[]> => {
+const listEvents = async (): Promise<{ reason: string; note: string }[]> => {
   const list = JSON.parse(
     await lab.kubectl(["get", "events.v1.events.k8s.io", "-n", namespace, "-o", "json"]),
   ) as { items: { reason: string; note: string; metadata: { resourceVersion: string } }[] };
@@ -109,7 +109,7 @@ const countWrites = () =>
     (_, forward) => forward(),
   );
 
-const reasons = async () => (await story()).map(({ reason }) => reason);
+const reasons = async () => (await listEvents()).map(({ reason }) => reason);
 
 describe("status and events", () => {
   test("kubectl get, describe and events show an ownership transfer", async () => {
@@ -117,26 +117,26 @@ describe("status and events", () => {
     await ready();
     const orders = actor();
     await orders.grant(alice, named("worker-a"));
-    await shown(alice);
+    await waitForHolder(alice);
     const table = await lab.kubectl(["get", "fr", "-n", namespace]);
     expect(table.split("\n")[0]).toMatch(/NAME\s+HOLDER\s+TOKEN\s+GUARANTEE\s+READY\s+AGE/);
     expect(table.split("\n")[1]).toMatch(/orders\s+worker-a\s+1\s+Advisory\s+True/);
     const wide = await lab.kubectl(["get", "fr", "-n", namespace, "-o", "wide"]);
     expect(wide).toMatch(/worker-a\s+1\s+Advisory\s+True\s+\S+\s+0\s+Status\s+None/);
     await orders.release();
-    await shown(undefined);
+    await waitForHolder(undefined);
     await orders.grant(bob, named("worker-b"));
-    await shown(bob);
+    await waitForHolder(bob);
     await expect.poll(reasons, eventually).toContain("OwnershipTransferred");
-    const told = await story();
-    expect(told.map(({ reason }) => reason)).toEqual([
+    const recorded = await listEvents();
+    expect(recorded.map(({ reason }) => reason)).toEqual([
       "GuaranteeChanged",
       "TokenGranted",
       "LeaseReleased",
       "TokenGranted",
       "OwnershipTransferred",
     ]);
-    expect(told.at(-1)?.note).toBe(
+    expect(recorded.at(-1)?.note).toBe(
       "from worker-a (token 1), which released the lease, to worker-b (token 2)",
     );
     const description = await lab.kubectl(["describe", "fr", "orders", "-n", namespace]);
@@ -162,7 +162,7 @@ describe("status and events", () => {
       .poll(() => lab.kubectl(["get", "fr", "-n", namespace]), eventually)
       .toContain("worker-a (expired)");
     await expect.poll(reasons, eventually).toContain("LeaseExpired");
-    expect((await leaseOf()).spec.holderIdentity).toBe(alice);
+    expect((await readLease()).spec.holderIdentity).toBe(alice);
     expect((await reasons()).filter((reason) => reason === "LeaseExpired")).toHaveLength(1);
   });
 
@@ -196,7 +196,7 @@ describe("Lease deleted while held", () => {
       const token = await orders.grant(`user:a/${round}`);
       expect(token).toBeGreaterThan(last);
       last = token;
-      const { uid } = (await leaseOf()).metadata;
+      const { uid } = (await readLease()).metadata;
       await lab.kubectl(["delete", "lease", leaseName("orders"), "-n", namespace]);
       await expect
         .poll(async () => (await orders.lease().catch(() => undefined))?.view.uid ?? uid, eventually)
@@ -266,12 +266,12 @@ describe("etcd restore", () => {
     await ready();
     const orders = actor();
     await orders.grant(alice);
-    await shown(alice);
+    await waitForHolder(alice);
     const backup = await lab.etcd.snapshot();
     for (let round = 0; round < 20; round += 1) await orders.renew();
     await orders.release();
     const last = await orders.grant(bob);
-    await shown(bob);
+    await waitForHolder(bob);
     await lab.etcd.restore(backup);
     const slowly = { timeout: 120_000, interval: 500 };
     await expect
@@ -293,13 +293,13 @@ describe("name conflicts", () => {
       spec: { holderIdentity: "somebody" },
     };
     await lab.apply(foreign);
-    const before = await leaseOf();
+    const before = await readLease();
     await apply();
     await expect
       .poll(() => condition("LeaseBound"), eventually)
       .toMatchObject({ status: "False", reason: "ForeignLease" });
     expect((await condition("Ready"))?.message).toContain(`${namespace}/${leaseName("orders")}`);
-    expect(await leaseOf()).toEqual(before);
+    expect(await readLease()).toEqual(before);
   });
 
   test("adopts an existing Lease without a holder under the admission policies", async () => {
@@ -341,7 +341,7 @@ describe("API writes", () => {
     await ready();
     const orders = actor();
     await orders.grant(alice);
-    await shown(alice);
+    await waitForHolder(alice);
     await expect.poll(reasons, eventually).toContain("TokenGranted");
     using writes = countWrites();
     for (let round = 0; round < 5; round += 1) {
@@ -376,11 +376,11 @@ describe("API writes", () => {
     await end();
     using writes = countWrites();
     begin();
-    const looked = async () => {
+    const countReconciles = async () => {
       const { values } = await controller.metrics.reconcileDuration.get();
       return values.find(({ metricName }) => metricName?.endsWith("_count"))?.value ?? 0;
     };
-    await expect.poll(looked, eventually).toBeGreaterThanOrEqual(count);
+    await expect.poll(countReconciles, eventually).toBeGreaterThanOrEqual(count);
     expect(writes.hits).toBe(0);
   });
 });

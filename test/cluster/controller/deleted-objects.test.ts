@@ -1,7 +1,7 @@
 /** Deletes each kind of object that the controller creates. Jobs are covered by the task tests. */
 import { writeFile } from "node:fs/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { authorityMap, injectPath, webhookName } from "../../../src/api/injection.ts";
+import { caConfigMapName, injectPath, webhookName } from "../../../src/api/injection.ts";
 import {
   confirmDelete,
   leaderLease,
@@ -68,7 +68,7 @@ test("restores the TLS Secret with the same keys and records an event", async ()
 
 test("restores a deleted or emptied CA ConfigMap", async () => {
   for (const damage of [remove, ["patch", '-p={"data":null}']])
-    await expectRestored(["configmap", authorityMap, "-n", ns], bundlePath, damage);
+    await expectRestored(["configmap", caConfigMapName, "-n", ns], bundlePath, damage);
   expect(holding.state()).not.toBe("lost");
 });
 

@@ -13,8 +13,8 @@ import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { makeActor } from "../../support/actor.ts";
 import { startController } from "../../support/controller.ts";
 import { leadTasks, tasksFor } from "../../support/tasks.ts";
-import { kubectlWith, patchStatus, refusal, resource, us } from "../crds/support.ts";
-import { enforced } from "../policies/support.ts";
+import { kubectlWith, patchStatus, expectRejection, resource, asFenceline } from "../crds/support.ts";
+import { installAndEnforcePolicies } from "../policies/support.ts";
 import { type Account, asController } from "./account.ts";
 
 let lab: Lab;
@@ -22,7 +22,7 @@ let account: Account;
 
 beforeAll(async () => {
   lab = await startApi();
-  await enforced(lab);
+  await installAndEnforcePolicies(lab);
   account = await asController(lab);
 });
 afterAll(async () => {
@@ -128,7 +128,7 @@ test.each(["without", "with"])("a restore %s status reruns no task and repeats n
       metadata: { namespace, name, annotations },
     });
     if (mode === "with")
-      denials.push(await refusal(patchStatus(lab, [created.trim(), "-n", namespace], status, [])));
+      denials.push(await expectRejection(patchStatus(lab, [created.trim(), "-n", namespace], status, [])));
   }
   expect(denials.filter((text) => text.includes("status.fenceline.dev"))).toHaveLength(
     mode === "with" ? 3 : 0,
@@ -167,7 +167,7 @@ test.each(["without", "with"])("a restore %s status reruns no task and repeats n
 
 test("the controller's account may change only the backup annotation, and delete only Jobs of tasks", async () => {
   const namespace = await lab.namespace("shop");
-  const asController = (...args: string[]) => lab.kubectl([...args, "-n", namespace, ...us]);
+  const asController = (...args: string[]) => lab.kubectl([...args, "-n", namespace, ...asFenceline]);
   await lab.apply(task(namespace, "import"), {
     apiVersion: "batch/v1",
     kind: "Job",
@@ -182,9 +182,9 @@ test("the controller's account may change only the backup annotation, and delete
     { metadata: { ownerReferences: [{ apiVersion: "v1", kind: "Pod", name: "x", uid: "x" }] } },
   ])
     expect(
-      await refusal(asController("patch", "ft/import", "--type=merge", "-p", JSON.stringify(patch))),
+      await expectRejection(asController("patch", "ft/import", "--type=merge", "-p", JSON.stringify(patch))),
     ).toContain("changes only the annotation");
-  expect(await refusal(asController("delete", "job/other"))).toContain(
+  expect(await expectRejection(asController("delete", "job/other"))).toContain(
     "deletes only Jobs that belong to a FencedTask",
   );
 });
@@ -196,6 +196,6 @@ test("applying a task without onInterruptedExit warns", async () => {
       ["create", "-f", "-", "--dry-run=server", "--warnings-as-errors"],
       task("default", "import", spec),
     );
-  expect(await refusal(create({}))).toContain("spec.onInterruptedExit is not set");
+  expect(await expectRejection(create({}))).toContain("spec.onInterruptedExit is not set");
   expect(await create({ onInterruptedExit: "Retry" })).toContain("created");
 });

@@ -13,7 +13,7 @@ import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { makeActor } from "../../support/actor.ts";
 import { leadTasks, tasksFor } from "../../support/tasks.ts";
-import { enforced } from "../policies/support.ts";
+import { installAndEnforcePolicies } from "../policies/support.ts";
 import { type Account, asController } from "./account.ts";
 
 let lab: Lab;
@@ -22,7 +22,7 @@ let namespace: string;
 
 beforeAll(async () => {
   lab = await startApi();
-  await enforced(lab);
+  await installAndEnforcePolicies(lab);
   accounts = await Promise.all([asController(lab), asController(lab)]);
 });
 afterAll(async () => {
@@ -40,7 +40,7 @@ const eventually = { timeout: 30_000, interval: 100 };
 const containers = [{ name: "app", image: "import:1" }];
 const jobTemplate = { spec: { ttlSecondsAfterFinished: 600, template: { spec: { containers } } } };
 
-const taskOf = (name: string, spec: object = {}) => ({
+const buildTask = (name: string, spec: object = {}) => ({
   apiVersion: "fenceline.dev/v1alpha1",
   kind: "FencedTask",
   metadata: { name, namespace },
@@ -70,7 +70,7 @@ test("creates one attempt and one Job when two leaders reconcile a task concurre
   await using _ = lead(...accounts);
   const write = { verb: "update", resource: "fencedtasks/status" } as const;
   const held = accounts.map(({ proxy }) => proxy.hold(write, { times: 1 }));
-  await lab.apply(taskOf("import"));
+  await lab.apply(buildTask("import"));
   await Promise.all(held.map((each) => each.arrived(1)));
   for (const each of held) each.release();
   await expect.poll(names, eventually).toEqual(["import-1"]);
@@ -82,7 +82,7 @@ test("fails an attempt that exceeds its deadline and stops its Job", async () =>
   const [account] = accounts;
   if (account === undefined) throw new Error("no account");
   await using _ = lead(account);
-  await lab.apply(taskOf("import", { activeDeadlineSeconds: 1, maxAttempts: 1 }));
+  await lab.apply(buildTask("import", { activeDeadlineSeconds: 1, maxAttempts: 1 }));
   await expect.poll(names, eventually).toEqual(["import-1"]);
   const held = { owner: "pod:none/1", token: 1n as Token } as const;
   const orders = { namespace, name: "orders" };
@@ -115,14 +115,14 @@ test("fails an attempt that exceeds its deadline and stops its Job", async () =>
 
 test("reports the API server's error in the status when a Job is rejected", async () => {
   await using _ = lead(...accounts.slice(0, 1));
-  await lab.apply(taskOf("import", { jobTemplate: { spec: { template: { spec: {} } } } }));
+  await lab.apply(buildTask("import", { jobTemplate: { spec: { template: { spec: {} } } } }));
   const refusal = expect.stringContaining("spec.template.spec.containers: Required value");
   await expect.poll(status, eventually).toMatchObject({
     state: "Pending",
     reason: "JobRefused",
     conditions: [{ type: "Complete", status: "False", message: refusal }],
   });
-  await lab.apply(taskOf("import"));
+  await lab.apply(buildTask("import"));
   await expect.poll(names, eventually).toEqual(["import-1"]);
 });
 
@@ -131,7 +131,7 @@ test("makes three writes for each of twenty tasks", async () => {
   const [account] = accounts;
   account?.proxy.reset();
   await using _ = lead(...accounts.slice(0, 1));
-  await lab.apply(...Array.from({ length: count }, (_, index) => taskOf(`import${index}`)));
+  await lab.apply(...Array.from({ length: count }, (_, index) => buildTask(`import${index}`)));
   await expect.poll(async () => (await names()).length, eventually).toBe(count);
   await expect
     .poll(() => account?.proxy.writes(), eventually)

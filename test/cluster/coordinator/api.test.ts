@@ -11,7 +11,7 @@ import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { type Caller, heldBy, makeCaller, pathOf } from "../../support/fenceline/caller.ts";
 import { type Controller, install, startController, workerToken } from "../../support/fenceline/install.ts";
-import { callerFor, leaseOf, readyResource } from "./support.ts";
+import { callerFor, fetchLease, readyResource } from "./support.ts";
 
 /** Dedicated cluster, because controllers elect one leader per cluster and these tests kill them. */
 let cluster: Lab;
@@ -83,7 +83,7 @@ describe("the shipped holder", () => {
     expect(await client.acquire(mine, { attempt, waitMs: 0 }, 10_000)).toMatchObject({ kind: "ok" });
     const hold = holder.hold({ resource: mine, attempt }, AbortSignal.abort());
     expect(await hold.release()).toEqual({ kind: "never_held" });
-    expect((await leaseOf(cluster, mine)).spec.holderIdentity).toBe("");
+    expect((await fetchLease(cluster, mine)).spec.holderIdentity).toBe("");
   });
 
   it("is queued by the time it has already waited, which other replicas can read", async () => {
@@ -187,7 +187,7 @@ describe("lease lifecycle", () => {
     const mine = await readyResource(cluster, { lease: { durationSeconds: 30 } });
     const caller = await callerFor(cluster, controller, mine);
     const held = await caller.acquire(mine, { label: "import job" });
-    const granted = await leaseOf(cluster, mine);
+    const granted = await fetchLease(cluster, mine);
     expect(granted.spec).toMatchObject({
       holderIdentity: held.body["holder"],
       leaseDurationSeconds: 15,
@@ -201,7 +201,7 @@ describe("lease lifecycle", () => {
       "fenceline.dev/holder-label": "import job",
     });
     await caller.renew(mine, heldBy(held));
-    expect((await leaseOf(cluster, mine)).spec).toMatchObject({ leaseDurationSeconds: 30 });
+    expect((await fetchLease(cluster, mine)).spec).toMatchObject({ leaseDurationSeconds: 30 });
     await caller.close();
   });
 
@@ -299,9 +299,9 @@ describe("authentication and authorization", () => {
       spec: { serviceAccountName: "newcomer", containers: [{ name: "app", image: "app" }] },
     });
     await ask(await bearerFor("newcomer", { pod: "newcomer" }));
-    const told = () => cluster.kubectl(["events", "-n", namespace, "--for", "pod/newcomer"]);
+    const readEvents = () => cluster.kubectl(["events", "-n", namespace, "--for", "pod/newcomer"]);
     await expect
-      .poll(told, { timeout: 30_000 })
+      .poll(readEvents, { timeout: 30_000 })
       .toContain(
         `newcomer waits for ${resource}: system:serviceaccount:${namespace}:newcomer may not acquire`,
       );
@@ -332,12 +332,14 @@ describe("rejects invalid input with a one-line error and no changes", () => {
     ["control characters in a label", json({ attempt, label: "a\u001b[31mb" }), "invalid_request", "label"],
     ["a label that is too long", json({ attempt, label: "x".repeat(129) }), "invalid_request", "label"],
   ])("%s", async (_case, more, code, field) => {
-    const before = await leaseOf(cluster, resource);
+    const before = await fetchLease(cluster, resource);
     const answer = await worker.post(path(), undefined, more);
     expect(answer).toMatchObject({ status: 400, body: { code, field } });
     expect(String(answer.body["detail"])).not.toMatch(/\p{C}/u);
     expect(answer.headers["content-type"]).toMatch(/^application\/problem\+json/);
-    expect((await leaseOf(cluster, resource)).metadata.resourceVersion).toBe(before.metadata.resourceVersion);
+    expect((await fetchLease(cluster, resource)).metadata.resourceVersion).toBe(
+      before.metadata.resourceVersion,
+    );
   });
 
   it("a body that is too large", async () => {

@@ -36,8 +36,8 @@ const record = (namespace: string): string[] => {
 };
 
 /** Status updates and events are asynchronous and counted separately. */
-const aside = /fencedresources\/status$|events$/;
-const protocol = (calls: readonly string[]) => calls.filter((call) => !aside.test(call));
+const backgroundWrites = /fencedresources\/status$|events$/;
+const protocol = (calls: readonly string[]) => calls.filter((call) => !backgroundWrites.test(call));
 const tally = (calls: readonly string[]): Record<string, number> => {
   const counts: Record<string, number> = {};
   for (const call of calls) counts[call] = (counts[call] ?? 0) + 1;

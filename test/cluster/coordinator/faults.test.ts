@@ -5,9 +5,9 @@ import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
-import { type Answer, type Caller, heldBy } from "../../support/fenceline/caller.ts";
+import { type CallerResponse, type Caller, heldBy } from "../../support/fenceline/caller.ts";
 import { type Controller, install, killAll } from "../../support/fenceline/install.ts";
-import { behindProxy, callerFor, leaseOf, readyResource } from "./support.ts";
+import { behindProxy, callerFor, fetchLease, readyResource } from "./support.ts";
 
 /** Dedicated cluster, because controllers elect one leader per cluster and these tests kill them. */
 let cluster: Lab;
@@ -34,7 +34,7 @@ const call = async (replica: Replica, resource: string, sa = "worker"): Promise<
   return caller;
 };
 
-const tokenOf = ({ body }: Answer): bigint => BigInt(String(body["token"]));
+const tokenOf = ({ body }: CallerResponse): bigint => BigInt(String(body["token"]));
 
 /** Matches only writes to the Lease of `resource`. */
 const leaseWrite = (resource: string) => {
@@ -72,7 +72,7 @@ describe("late renewals and releases", () => {
     const lost = heldBy(await old.acquire(resource));
     const granted = await next.acquire(resource, { waitMs: 30_000 });
     expect(granted.status).toBe(200);
-    const before = await leaseOf(cluster, resource);
+    const before = await fetchLease(cluster, resource);
     const renew = async () =>
       expect(await old.renew(resource, lost)).toMatchObject({
         status: 409,
@@ -85,7 +85,7 @@ describe("late renewals and releases", () => {
       });
     for (const late of [renew, release, renew, release, renew, release]) await late();
     for (const late of [release, renew, release, renew, release, renew]) await late();
-    const after = await leaseOf(cluster, resource);
+    const after = await fetchLease(cluster, resource);
     expect(after.metadata.resourceVersion).toBe(before.metadata.resourceVersion);
     expect(await next.renew(resource, heldBy(granted))).toMatchObject({ status: 200 });
   });
@@ -99,10 +99,10 @@ describe("late renewals and releases", () => {
     await gate.arrived(1);
     const granted = await next.acquire(resource, { waitMs: 30_000 });
     expect(tokenOf(granted)).toBeGreaterThan(BigInt(lost.token));
-    const before = await leaseOf(cluster, resource);
+    const before = await fetchLease(cluster, resource);
     gate.heal();
     expect(await late).toMatchObject({ status: 409, body: { code: "lost", reason: "superseded" } });
-    expect((await leaseOf(cluster, resource)).metadata).toMatchObject({
+    expect((await fetchLease(cluster, resource)).metadata).toMatchObject({
       uid: before.metadata.uid,
       resourceVersion: before.metadata.resourceVersion,
     });
@@ -118,7 +118,7 @@ describe("lost API server responses", () => {
     const granted = await caller.acquire(resource);
     expect(lost.hits).toBe(1);
     expect(granted.status).toBe(200);
-    expect((await leaseOf(cluster, resource)).metadata.annotations["fenceline.dev/token"]).toBe(
+    expect((await fetchLease(cluster, resource)).metadata.annotations["fenceline.dev/token"]).toBe(
       granted.body["token"],
     );
   });
@@ -138,7 +138,7 @@ describe("lost API server responses", () => {
     const held = heldBy(await caller.acquire(resource));
     a.proxy.loseAnswer(leaseWrite(resource), { times: 1 });
     expect(await caller.release(resource, held)).toMatchObject({ status: 200, body: { released: true } });
-    expect((await leaseOf(cluster, resource)).spec.holderIdentity ?? "").toBe("");
+    expect((await fetchLease(cluster, resource)).spec.holderIdentity ?? "").toBe("");
   });
 });
 
@@ -158,7 +158,7 @@ describe("coordinator crash", () => {
     gate.heal();
     await never;
     drop.heal();
-    const before = await leaseOf(cluster, resource);
+    const before = await fetchLease(cluster, resource);
     const next = await call(b, resource);
     const granted = await next.acquire(resource, { waitMs: 30_000 });
     expect(granted.status).toBe(200);
@@ -178,7 +178,7 @@ describe("coordinator crash", () => {
     await kill(a);
     gate.heal();
     await never;
-    const written = (await leaseOf(cluster, resource)).metadata.annotations["fenceline.dev/token"];
+    const written = (await fetchLease(cluster, resource)).metadata.annotations["fenceline.dev/token"];
     const again = await (await call(b, resource, "alice")).acquire(resource, { attempt, waitMs: 10_000 });
     expect(again).toMatchObject({ status: 200, body: { token: written } });
   });
@@ -198,10 +198,10 @@ describe("coordinator crash", () => {
   it("grants a dead holder's resource to a waiter only after the lease expires", async () => {
     const resource = await readyResource(cluster, short);
     const first = heldBy(await (await call(a, resource, "alice")).acquire(resource));
-    const renewed = (await leaseOf(cluster, resource)).spec.renewTime ?? "";
+    const renewed = (await fetchLease(cluster, resource)).spec.renewTime ?? "";
     const granted = await (await call(b, resource, "bob")).acquire(resource, { waitMs: 30_000 });
     expect(tokenOf(granted)).toBeGreaterThan(BigInt(first.token));
-    const taken = (await leaseOf(cluster, resource)).spec.acquireTime ?? "";
+    const taken = (await fetchLease(cluster, resource)).spec.acquireTime ?? "";
     expect(Date.parse(taken) - Date.parse(renewed)).toBeGreaterThanOrEqual(3_000);
   });
 });
@@ -296,7 +296,9 @@ describe("a Lease deleted while it is held", () => {
         body: { code: "lost", reason: "deleted" },
       });
       await expect
-        .poll(async () => (await leaseOf(cluster, resource)).spec.holderIdentity ?? "", { timeout: 10_000 })
+        .poll(async () => (await fetchLease(cluster, resource)).spec.holderIdentity ?? "", {
+          timeout: 10_000,
+        })
         .toBe("");
     }
   });
@@ -308,11 +310,11 @@ describe("a Lease deleted while it is held", () => {
     const gate = a.proxy.hold(leaseWrite(resource));
     const stalled = caller.acquire(resource, { waitMs: 20_000 });
     await gate.arrived(1);
-    const before = await leaseOf(cluster, resource);
+    const before = await fetchLease(cluster, resource);
     await cluster.kubectl(["delete", "lease", "fenceline-orders", "-n", namespace]);
     gate.heal();
     const granted = await stalled;
-    const after = await leaseOf(cluster, resource);
+    const after = await fetchLease(cluster, resource);
     expect(after.metadata.uid).not.toBe(before.metadata.uid);
     expect(after.metadata.annotations["fenceline.dev/credit-uid"] ?? after.metadata.uid).toBe(
       after.metadata.uid,

@@ -40,7 +40,7 @@ interface LeaseJson {
   spec: { holderIdentity?: string; renewTime?: string; acquireTime?: string; leaseTransitions?: number };
 }
 
-export const leaseOf = async (cluster: Cluster, resource: string): Promise<LeaseJson> => {
+export const fetchLease = async (cluster: Cluster, resource: string): Promise<LeaseJson> => {
   const [namespace = "", name] = resource.split("/");
   return JSON.parse(
     await cluster.kubectl(["get", "lease", `fenceline-${name}`, "-n", namespace, "-o", "json"]),

@@ -1,20 +1,29 @@
 import { beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { fencedResourceDefinition, parseFencedResource } from "../../../src/api/fenced-resource.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { crds, install, kubectlWith, patchStatus, policies, rbac, refusal, resource } from "./support.ts";
+import {
+  crds,
+  install,
+  kubectlWith,
+  patchStatus,
+  policies,
+  rbac,
+  expectRejection,
+  resource,
+} from "./support.ts";
 
 const cluster = sharedCluster();
 let ns: string;
 let name: string;
-let made = 0;
+let counter = 0;
 
 beforeAll(async () => {
   await install(cluster, crds, rbac, policies);
   ns = await cluster.namespace("shop");
 });
 beforeEach(() => {
-  made += 1;
-  name = `orders-${made}`;
+  counter += 1;
+  name = `orders-${counter}`;
 });
 
 const create = (spec: object, called = name) =>
@@ -156,17 +165,17 @@ describe("rejected on create", () => {
       "should be less than or equal to 1000",
     ],
   ])("%s", async (_, spec, message) => {
-    expect(await refusal(create(spec))).toContain(message);
+    expect(await expectRejection(create(spec))).toContain(message);
   });
 
   test.each(["-1", "042", "1e3", "+7", " 7", "", "0x10", "seven"])("a floor of %j", async (floor) => {
-    expect(await refusal(create({ tokens: { floor } }))).toContain(
+    expect(await expectRejection(create({ tokens: { floor } }))).toContain(
       "spec.tokens.floor in body should match '^(0|[1-9][0-9]{0,18})$'",
     );
   });
 
   test.each(["9223372036854775808", "9999999999999999999"])("a floor of %s", async (floor) => {
-    expect(await refusal(create({ tokens: { floor } }))).toContain(
+    expect(await expectRejection(create({ tokens: { floor } }))).toContain(
       "must not exceed the maximum token, 9223372036854775807",
     );
   });
@@ -176,7 +185,7 @@ describe("rejected on update", () => {
   test("lowering the floor", async () => {
     await create({ tokens: { floor: "100" } });
     for (const floor of ["99", "9", "0"])
-      expect(await refusal(patch({ tokens: { floor } }))).toContain(
+      expect(await expectRejection(patch({ tokens: { floor } }))).toContain(
         `spec.tokens.floor: Invalid value: "${floor}": cannot decrease: set it to 100 or more`,
       );
     await patch({ tokens: { floor: "1000" } });
@@ -186,20 +195,20 @@ describe("rejected on update", () => {
   test("removing the floor or the whole tokens section", async () => {
     await create({ tokens: { floor: "100" } });
     const message = "cannot decrease: set it to 100 or more";
-    expect(await refusal(patch({ tokens: { floor: null } }))).toContain(message);
-    expect(await refusal(patch({ tokens: null }))).toContain(message);
+    expect(await expectRejection(patch({ tokens: { floor: null } }))).toContain(message);
+    expect(await expectRejection(patch({ tokens: null }))).toContain(message);
   });
 
   test("changing the token store", async () => {
     await create({});
-    expect(await refusal(patch({ tokens: { store: "PostgreSQL" } }))).toContain(
+    expect(await expectRejection(patch({ tokens: { store: "PostgreSQL" } }))).toContain(
       'spec.tokens.store: Invalid value: "PostgreSQL": cannot be changed: create a new FencedResource with the other store',
     );
   });
 
   test("a duration that is too short for the renewal interval", async () => {
     await create({ lease: { durationSeconds: 30, renewIntervalSeconds: 10 } });
-    expect(await refusal(patch({ lease: { durationSeconds: 15 } }))).toContain(
+    expect(await expectRejection(patch({ lease: { durationSeconds: 15 } }))).toContain(
       "leaves no room for two lost renewals",
     );
   });
@@ -216,7 +225,9 @@ describe("preserves extreme values", () => {
     const names = ["a", "b"].map((end) => "n".repeat(252) + end);
     for (const long of names) await create({}, long);
     for (const long of names) expect((await read(long)).metadata.name).toBe(long);
-    expect(await refusal(create({}, "n".repeat(254)))).toContain("must be no more than 253 characters");
+    expect(await expectRejection(create({}, "n".repeat(254)))).toContain(
+      "must be no more than 253 characters",
+    );
   });
 });
 

@@ -2,7 +2,16 @@ import { beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { parseFencedSequence } from "../../../src/api/fenced-sequence.ts";
 import { sequenceName } from "../../../src/api/names.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { crds, install, kubectlWith, patchStatus, policies, rbac, refusal, us } from "./support.ts";
+import {
+  crds,
+  install,
+  kubectlWith,
+  patchStatus,
+  policies,
+  rbac,
+  expectRejection,
+  asFenceline,
+} from "./support.ts";
 
 const cluster = sharedCluster();
 let resource: `${string}/${string}`;
@@ -13,7 +22,7 @@ beforeAll(() => install(cluster, crds, rbac, policies));
 beforeEach(async () => {
   resource = `shop/orders-${Date.now()}-${Math.random().toString(36).slice(2)}`;
   name = sequenceName(resource);
-  await kubectlWith(cluster, ["create", "-f", "-", ...us], {
+  await kubectlWith(cluster, ["create", "-f", "-", ...asFenceline], {
     apiVersion: "fenceline.dev/v1alpha1",
     kind: "FencedSequence",
     metadata: { name },
@@ -31,7 +40,7 @@ const open = (ceiling: string, base = "0") => patch({ base, ceiling, uid, issuer
 const put = async (change: (object: Record<string, unknown>) => void) => {
   const object = await json();
   change(object);
-  return kubectlWith(cluster, ["replace", "--subresource=status", "-f", "-", ...us], object);
+  return kubectlWith(cluster, ["replace", "--subresource=status", "-f", "-", ...asFenceline], object);
 };
 
 describe("status.ceiling", () => {
@@ -42,7 +51,7 @@ describe("status.ceiling", () => {
     ["9007199254740993", "9007199254740992"],
   ])("cannot decrease from %s to %s", async (from, to) => {
     await open(from);
-    expect(await refusal(patch({ ceiling: to }))).toContain(
+    expect(await expectRejection(patch({ ceiling: to }))).toContain(
       `status.ceiling: Invalid value: "${to}": cannot decrease from ${from} to ${to}: tokens above it may have been issued`,
     );
     expect((await read()).status?.ceiling).toBe(from);
@@ -61,24 +70,24 @@ describe("status.ceiling", () => {
   test("cannot be removed by a patch or a PUT", async () => {
     await open("128");
     const gone = "status.ceiling cannot be removed: tokens up to it may have been issued";
-    expect(await refusal(patch({ ceiling: null }))).toContain("status.ceiling: Required value");
-    expect(await refusal(patch(null))).toContain(gone);
+    expect(await expectRejection(patch({ ceiling: null }))).toContain("status.ceiling: Required value");
+    expect(await expectRejection(patch(null))).toContain(gone);
     expect(
-      await refusal(
+      await expectRejection(
         put((object) => {
           delete object["status"];
         }),
       ),
     ).toContain(gone);
     expect(
-      await refusal(
+      await expectRejection(
         put((object) => {
           object["status"] = null;
         }),
       ),
     ).toContain(gone);
     expect(
-      await refusal(
+      await expectRejection(
         put((object) => {
           object["status"] = {};
         }),
@@ -90,7 +99,7 @@ describe("status.ceiling", () => {
   test.each(["9223372036854775808", "-1", "042", "1e3", "", "9223372036854775807.0"])(
     "rejects the invalid ceiling %j",
     async (ceiling) => {
-      expect(await refusal(open(ceiling))).toContain("status.ceiling: Invalid value");
+      expect(await expectRejection(open(ceiling))).toContain("status.ceiling: Invalid value");
     },
   );
 });
@@ -105,18 +114,20 @@ test("preserves the status when the main resource is updated", async () => {
 
 test("requires base, ceiling, uid and issuer together", async () => {
   for (const field of ["base", "ceiling", "uid", "issuer"])
-    expect(await refusal(patch({ base: "0", ceiling: "64", uid, issuer: "a", [field]: null }))).toContain(
-      `status.${field}: Required value`,
-    );
+    expect(
+      await expectRejection(patch({ base: "0", ceiling: "64", uid, issuer: "a", [field]: null })),
+    ).toContain(`status.${field}: Required value`);
 });
 
 test("rejects a ceiling below base", async () => {
-  expect(await refusal(open("64", "65"))).toContain("status.ceiling: Invalid value: may not be below base");
+  expect(await expectRejection(open("64", "65"))).toContain(
+    "status.ceiling: Invalid value: may not be below base",
+  );
 });
 
 test("rejects changes to the spec", async () => {
   expect(
-    await refusal(
+    await expectRejection(
       cluster.kubectl(["patch", "fs", name, "--type=merge", "-p", '{"spec":{"resource":"shop/other"}}']),
     ),
   ).toContain("cannot be changed: each resource has a sequence of its own");
@@ -125,14 +136,16 @@ test("rejects changes to the spec", async () => {
 test("rejects ceiling changes while the sequence is sealed", async () => {
   await open("64");
   await patch({ sealed: true });
-  expect(await refusal(patch({ ceiling: "128" }))).toContain("cannot change while the sequence is sealed");
+  expect(await expectRejection(patch({ ceiling: "128" }))).toContain(
+    "cannot change while the sequence is sealed",
+  );
   await patch({ sealed: false, ceiling: "128" });
 });
 
 test("allows an issuer change only with a higher ceiling", async () => {
   await open("64");
   const message = "may change only together with a higher ceiling: two clusters never issue the same token";
-  expect(await refusal(patch({ issuer: "b" }))).toContain(message);
+  expect(await expectRejection(patch({ issuer: "b" }))).toContain(message);
   await patch({ issuer: "b", ceiling: "65" });
 });
 

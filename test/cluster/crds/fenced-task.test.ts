@@ -6,14 +6,14 @@ import { wallTime } from "../../../src/core/time.ts";
 import type { Token } from "../../../src/core/token.ts";
 import { writeTask } from "../../../src/task-store/record.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { enforced, person } from "../policies/support.ts";
-import { kubectlWith, patchStatus, refusal } from "./support.ts";
+import { installAndEnforcePolicies, createUser } from "../policies/support.ts";
+import { kubectlWith, patchStatus, expectRejection } from "./support.ts";
 
 const cluster = sharedCluster();
 let ns: string;
 
 beforeAll(async () => {
-  await enforced(cluster);
+  await installAndEnforcePolicies(cluster);
   ns = await cluster.namespace("shop");
 });
 
@@ -60,7 +60,7 @@ test("kubectl shows superseded and current attempts and can wait for completion"
     return { kind: "ended", ...attempt(token), speaker: { owner: owner(token), holds: true }, ...end };
   };
   let task = newTask;
-  const tell = async (...messages: TaskMessage[]) => {
+  const applyMessages = async (...messages: TaskMessage[]) => {
     for (const message of messages) {
       const step = stepTask(task, message, now);
       if ("task" in step) task = step.task;
@@ -68,17 +68,19 @@ test("kubectl shows superseded and current attempts and can wait for completion"
     await patchStatus(cluster, ["ft", "told", "-n", ns], writeTask(task, undefined, now));
   };
   await create("told", { resource: "orders" });
-  await tell(begun(1n), begun(2n), ended(1n));
+  await applyMessages(begun(1n), begun(2n), ended(1n));
   const table = await cluster.kubectl(["get", "ft", "told", "-n", ns, "-o", "wide"]);
   const [head, row] = table.split("\n").map((line) => line.trim().split(/ {2,}/));
   expect(head?.slice(5)).toEqual(["GENERATION", "ATTEMPT", "OWNER", "LEASE UNTIL AT LEAST"]);
   expect(row?.slice(0, 4)).toEqual(["told", "Running", "Working", "2"]);
   expect(row?.slice(5)).toEqual(["2", "told-2", "pod:2/a", "2025-12-17T19:33:35Z"]);
-  await tell(ended(2n));
+  await applyMessages(ended(2n));
   await cluster.kubectl(["wait", "ft/told", "-n", ns, "--for=condition=Complete", "--timeout=10s"]);
-  const told = await cluster.kubectl(["describe", "ft", "told", "-n", ns]);
-  expect(told).toMatch(/told-1[^]*Outcome: +Moved[^]*worker-1[^]*Reason: +Superseded\n +Refusals: +1\n/);
-  expect(told).toMatch(/told-2[^]*Outcome: +Succeeded[^]*worker-2/);
+  const description = await cluster.kubectl(["describe", "ft", "told", "-n", ns]);
+  expect(description).toMatch(
+    /told-1[^]*Outcome: +Moved[^]*worker-1[^]*Reason: +Superseded\n +Refusals: +1\n/,
+  );
+  expect(description).toMatch(/told-2[^]*Outcome: +Succeeded[^]*worker-2/);
 });
 
 test.each<[string, string, object, string]>([
@@ -87,30 +89,34 @@ test.each<[string, string, object, string]>([
   ["maxAttempts of 0", "a", { resource: "orders", maxAttempts: 0 }, "spec.maxAttempts"],
   ["a name too long for its Jobs", "a".repeat(53), { resource: "orders" }, "give at most 52 characters"],
 ])("rejects %s", async (_what, name, spec, message) => {
-  expect(await refusal(create(name, spec))).toContain(message);
+  expect(await expectRejection(create(name, spec))).toContain(message);
 });
 
 test("rejects a change of spec.resource", async () => {
   await create("moves", { resource: "orders" });
   const patch = ["patch", "ft", "moves", "-n", ns, "--type=merge", "-p", '{"spec":{"resource":"others"}}'];
-  expect(await refusal(cluster.kubectl(patch))).toContain("create a new FencedTask for another resource");
+  expect(await expectRejection(cluster.kubectl(patch))).toContain(
+    "create a new FencedTask for another resource",
+  );
 });
 
 test("requires permission to create Jobs to set or change jobTemplate", async () => {
   const verbs = ["get", "create", "patch"];
   const tasks = { apiGroups: ["fenceline.dev"], resources: ["fencedtasks"], verbs };
-  const bob = await person(cluster, ns, "bob", [tasks]);
-  const carol = await person(cluster, ns, "carol", [
+  const bob = await createUser(cluster, ns, "bob", [tasks]);
+  const carol = await createUser(cluster, ns, "carol", [
     tasks,
     { apiGroups: ["batch"], resources: ["jobs"], verbs: ["create"] },
   ]);
   const denied = `bob-of-${ns} may not create Jobs in ${ns}`;
   await create("bobs", { resource: "orders" }, bob);
-  expect(await refusal(create("carols", { resource: "orders", jobTemplate }, bob))).toContain(denied);
+  expect(await expectRejection(create("carols", { resource: "orders", jobTemplate }, bob))).toContain(denied);
   await create("carols", { resource: "orders", jobTemplate }, carol);
   const patch = (name: string, spec: object) =>
     cluster.kubectl(["patch", "ft", name, "-n", ns, "--type=merge", "-p", JSON.stringify({ spec }), ...bob]);
-  expect(await refusal(patch("bobs", { jobTemplate }))).toContain(denied);
-  expect(await refusal(patch("carols", { jobTemplate: { spec: { suspend: true } } }))).toContain(denied);
+  expect(await expectRejection(patch("bobs", { jobTemplate }))).toContain(denied);
+  expect(await expectRejection(patch("carols", { jobTemplate: { spec: { suspend: true } } }))).toContain(
+    denied,
+  );
   await patch("carols", { suspend: true });
 });

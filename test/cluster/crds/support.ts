@@ -9,9 +9,9 @@ export const rbac = ["deploy/rbac/"];
 export const policies = ["deploy/policies/"];
 
 /** Applies manifests and waits until the kinds in them are served. */
-export const install = async (cluster: Cluster, ...folders: string[][]): Promise<void> => {
-  for (const folder of folders.flat())
-    await cluster.kubectl(["apply", "--server-side", "--force-conflicts", "-f", folder]);
+export const install = async (cluster: Cluster, ...directories: string[][]): Promise<void> => {
+  for (const directory of directories.flat())
+    await cluster.kubectl(["apply", "--server-side", "--force-conflicts", "-f", directory]);
   await cluster.kubectl([
     "wait",
     "--for=condition=Established",
@@ -23,7 +23,7 @@ export const install = async (cluster: Cluster, ...folders: string[][]): Promise
 };
 
 /** Impersonates the controller's service account in system:masters, so that denials come from policies and not RBAC. */
-export const us = [
+export const asFenceline = [
   `--as=system:serviceaccount:${systemNamespace}:${systemAccount}`,
   "--as-group=system:masters",
 ];
@@ -37,14 +37,14 @@ export const patchStatus = (
   cluster: Cluster,
   target: readonly string[],
   status: object | null,
-  user: readonly string[] = us,
+  user: readonly string[] = asFenceline,
 ): Promise<string> => {
   const body = JSON.stringify({ status });
   return cluster.kubectl(["patch", ...target, "--subresource=status", "--type=merge", "-p", body, ...user]);
 };
 
 /** Asserts that a kubectl command fails and returns its stderr. */
-export const refusal = async (run: Promise<string>): Promise<string> => {
+export const expectRejection = async (run: Promise<string>): Promise<string> => {
   const outcome = await run.then(
     (out) => `not refused: ${out}`,
     (error: unknown) => {

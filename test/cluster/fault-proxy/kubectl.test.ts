@@ -11,23 +11,23 @@ import { type HttpProxy, startHttpProxy } from "../../harness/fault-proxy/http.t
 
 /** Tests the fault proxy between a real API server and kubectl, an independent HTTP/2 client. */
 const cluster = sharedCluster();
-let folder: string;
+let directory: string;
 let proxy: HttpProxy;
 let namespace: string;
 
 /** Runs kubectl through the proxy. */
 const kubectl = async (...args: string[]): Promise<string> => {
-  const kubeconfig = join(folder, "kubeconfig");
+  const kubeconfig = join(directory, "kubeconfig");
   const where = [
     `--kubeconfig=${kubeconfig}`,
-    `--cache-dir=${join(folder, "cache")}`,
+    `--cache-dir=${join(directory, "cache")}`,
     `--namespace=${namespace}`,
   ];
   return exec(cluster.access.kubectl, [...where, ...args], { env: childEnvironment() });
 };
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), "fenceline-proxy-"));
+  directory = await mkdtemp(join(tmpdir(), "fenceline-proxy-"));
   const from = { from: "file", path: cluster.kubeconfig, context: cluster.context } as const;
   const { server, credentials } = loadKubeConfig(from, systemClock);
   const { tls } = await credentials.current();
@@ -35,11 +35,11 @@ beforeAll(async () => {
     target: server,
     tls: { ca: String(tls.ca), cert: String(tls.cert), key: String(tls.key) },
   });
-  await writeFile(join(folder, "kubeconfig"), proxy.kubeconfig());
+  await writeFile(join(directory, "kubeconfig"), proxy.kubeconfig());
 });
 afterAll(async () => {
   await proxy.close();
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 });
 beforeEach(async () => {
   namespace = await cluster.namespace("proxy");

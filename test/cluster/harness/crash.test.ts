@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync } from "node
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { childEnvironment, moduleFolder } from "../../harness/local-cluster/config.ts";
+import { childEnvironment, moduleDirectory } from "../../harness/local-cluster/config.ts";
 import { ExecError, exec } from "../../harness/local-cluster/exec.ts";
 import { withLock } from "../../harness/local-cluster/lock.ts";
 import { type ProcessId, alive } from "../../harness/local-cluster/process.ts";
@@ -20,18 +20,18 @@ afterEach(async () => {
   rmSync(labs, { recursive: true, force: true });
 });
 
-const cli = (...args: string[]) => exec(process.execPath, [path.join(moduleFolder, "cli.ts"), ...args]);
+const cli = (...args: string[]) => exec(process.execPath, [path.join(moduleDirectory, "cli.ts"), ...args]);
 
 const script = (code: string): ChildProcess =>
   spawn(process.execPath, ["--input-type=module-typescript", "--eval", code], {
-    cwd: moduleFolder,
+    cwd: moduleDirectory,
     env: childEnvironment(),
     stdio: ["ignore", "pipe", "inherit"],
   });
 
-const processes = (folder: string) =>
-  readdirSync(path.join(folder, "pids")).map(
-    (name) => JSON.parse(readFileSync(path.join(folder, "pids", name), "utf8")) as ProcessId,
+const processes = (directory: string) =>
+  readdirSync(path.join(directory, "pids")).map(
+    (name) => JSON.parse(readFileSync(path.join(directory, "pids", name), "utf8")) as ProcessId,
   );
 
 test("a cluster exits with its parent process, and the next start removes its files", async () => {
@@ -42,14 +42,14 @@ test("a cluster exits with its parent process, and the next start removes its fi
     setInterval(() => {}, 1000);
   `);
   const [first] = owner.stdout ? ((await once(owner.stdout, "data")) as [Buffer]) : [Buffer.of()];
-  const folder = first.toString().trim();
-  const ids = processes(folder);
+  const directory = first.toString().trim();
+  const ids = processes(directory);
   expect(ids).toHaveLength(3);
   expect(ids.every(alive)).toBe(true);
   owner.kill("SIGKILL");
   await expect.poll(() => ids.some(alive), { timeout: 10_000 }).toBe(false);
   await cli("up");
-  expect(existsSync(folder)).toBe(false);
+  expect(existsSync(directory)).toBe(false);
 });
 
 test("the cluster CLI starts one cluster, recovers from SIGKILL and cleans up", async () => {
@@ -60,15 +60,15 @@ test("the cluster CLI starts one cluster, recovers from SIGKILL and cleans up", 
   await expect(cli("up")).rejects.toThrow("error: a cluster is up already");
   await cli("kubectl", "create", "namespace", "hello");
   expect(await cli("kubectl", "get", "namespaces", "-o", "name")).toContain("namespace/hello");
-  const folder = path.join(labs, "cli");
-  const owner = JSON.parse(readFileSync(path.join(folder, "owner"), "utf8")) as ProcessId;
-  for (const { pid } of [owner, ...processes(folder)]) process.kill(pid, "SIGKILL");
+  const directory = path.join(labs, "cli");
+  const owner = JSON.parse(readFileSync(path.join(directory, "owner"), "utf8")) as ProcessId;
+  for (const { pid } of [owner, ...processes(directory)]) process.kill(pid, "SIGKILL");
   await cli("up");
   expect(await cli("kubectl", "get", "namespaces", "-o", "name")).not.toContain("namespace/hello");
-  const ids = processes(folder);
+  const ids = processes(directory);
   expect(await cli("down")).toBe("down\n");
   expect(ids.some(alive)).toBe(false);
-  expect(existsSync(folder)).toBe(false);
+  expect(existsSync(directory)).toBe(false);
 });
 
 test("the cluster CLI reports usage errors with exit code 2", async () => {

@@ -13,7 +13,7 @@ afterEach(() => lab.heal());
 afterAll(() => lab[Symbol.asyncDispose]());
 collectOnFailure(() => lab);
 
-const answers = (timeout: string) =>
+const probeApiServer = (timeout: string) =>
   lab.kubectl(["get", "namespaces", "-o", "name", `--request-timeout=${timeout}`]).then(
     () => "answered",
     (error: Error) => error.message,
@@ -23,14 +23,14 @@ test("a killed API server restarts with its data", async () => {
   const namespace = await lab.namespace();
   const fault = await lab.apiserver.kill();
   expect(lab.apiserver.running).toBe(false);
-  expect(await answers("5s")).toMatch(/refused/);
+  expect(await probeApiServer("5s")).toMatch(/refused/);
   await fault.heal();
   expect(await lab.kubectl(["get", "namespace", namespace, "-o", "name"])).toBe(`namespace/${namespace}\n`);
 });
 
 test("requests to a paused API server time out", async () => {
   await lab.apiserver.pause();
-  expect(await answers("1s")).toMatch(/timeout|deadline|Client.Timeout/i);
+  expect(await probeApiServer("1s")).toMatch(/timeout|deadline|Client.Timeout/i);
 });
 
 test("heal resumes paused components and restarts killed ones", async () => {
@@ -38,7 +38,7 @@ test("heal resumes paused components and restarts killed ones", async () => {
   await lab.etcd.kill();
   await lab.client("kube-controller-manager").kill();
   await lab.heal();
-  expect(await answers("10s")).toBe("answered");
+  expect(await probeApiServer("10s")).toBe("answered");
   expect(lab.clients.every((component) => component.running)).toBe(true);
 });
 
@@ -47,7 +47,7 @@ test("writes fail while etcd is paused, and the API server recovers afterwards",
   const fault = await lab.etcd.pause();
   await expect(create()).rejects.toThrow(ExecError);
   await fault.heal();
-  await expect.poll(() => answers("5s"), { timeout: 30_000 }).toBe("answered");
+  await expect.poll(() => probeApiServer("5s"), { timeout: 30_000 }).toBe("answered");
 });
 
 test("restoring a snapshot lowers resourceVersion and discards later writes", async () => {
@@ -79,8 +79,8 @@ test("a second API server over the same etcd sees what is written through the fi
 });
 
 test("collects logs and events in a directory", async () => {
-  const folder = await lab.collect("a name / with: signs");
-  expect(folder).toMatch(/a_name_with_signs$/);
+  const directory = await lab.collect("a name / with: signs");
+  expect(directory).toMatch(/a_name_with_signs$/);
   const files = ["etcd.log", "kube-controller-manager.log", "events.txt", "objects.txt"];
-  expect(files.filter((file) => !existsSync(`${folder}/${file}`))).toEqual([]);
+  expect(files.filter((file) => !existsSync(`${directory}/${file}`))).toEqual([]);
 });

@@ -42,12 +42,12 @@ describe("cluster selection", () => {
 
 describe("a named cluster", () => {
   test("is rejected before any write unless it has the test-cluster label", async () => {
-    await using way = await connect(cluster);
+    await using connection = await connect(cluster);
     await expect(
-      openCluster({ kind: "named", kubeconfig: way.kubeconfig, context: "proxy" }),
+      openCluster({ kind: "named", kubeconfig: connection.kubeconfig, context: "proxy" }),
     ).rejects.toThrow(/kubectl label namespace kube-system fenceline.dev\/test-cluster=yes/);
-    expect(way.proxy.counts()).toMatchObject({ "get namespaces": 1 });
-    expect(way.proxy.writes()).toEqual({});
+    expect(connection.proxy.counts()).toMatchObject({ "get namespaces": 1 });
+    expect(connection.proxy.writes()).toEqual({});
   });
 
   test("is used when labelled, and the run's namespaces are deleted afterwards", async () => {

@@ -12,7 +12,13 @@ import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
-import { type Answer, type Caller, type Held, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
+import {
+  type CallerResponse,
+  type Caller,
+  type Held,
+  heldBy,
+  makeCaller,
+} from "../../support/fenceline/caller.ts";
 import { type Controller, install, killAll, workerToken } from "../../support/fenceline/install.ts";
 import { checkHistory } from "../../harness/history-checker/check.ts";
 import { grantsOf, type HistoryEvent } from "../../harness/history-checker/history.ts";
@@ -46,7 +52,7 @@ const start = async (name: string): Promise<Replica> => {
 
 const nameOf = (index: number) => `r-${index}`;
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
-const between = (least: number, most: number) => least + Math.random() * (most - least);
+const between = (min: number, max: number) => min + Math.random() * (max - min);
 
 beforeAll(async () => {
   cluster = await startApi();
@@ -76,7 +82,7 @@ afterAll(async () => {
 });
 
 /** Returns the response, or undefined on an error or timeout. */
-const answered = async (call: Promise<Answer>): Promise<Answer | undefined> => {
+const responseOrTimeout = async (call: Promise<CallerResponse>): Promise<CallerResponse | undefined> => {
   const late = pause(10_000).then(() => undefined);
   return Promise.race([call.catch(() => undefined), late]);
 };
@@ -94,7 +100,7 @@ const work = async (resource: string, history: HistoryEvent[], until: number): P
   let past: { held: Held; me: HolderId } | undefined;
   const keep = async (kind: "renew" | "release", { held, me }: { held: Held; me: HolderId }) => {
     const event = { kind, resource, attempt: me, token: BigInt(held.token), start: now() } as const;
-    const answer = await answered(anyCaller()[kind](resource, held));
+    const answer = await responseOrTimeout(anyCaller()[kind](resource, held));
     const end = answer === undefined ? undefined : now();
     const done = answer?.status === 200 && answer.body["released"] !== false;
     const refused = answer?.status === 409 || (answer?.status === 200 && !done);
@@ -105,9 +111,9 @@ const work = async (resource: string, history: HistoryEvent[], until: number): P
     const attempt = randomUUID();
     const me = holderId("user:worker", attempt);
     let held: Held | undefined;
-    for (let asked = 0; asked < 4 && held === undefined && now() < until; asked += 1) {
+    for (let tries = 0; tries < 4 && held === undefined && now() < until; tries += 1) {
       const begun = now();
-      const answer = await answered(anyCaller().acquire(resource, { attempt, waitMs: 2_000 }));
+      const answer = await responseOrTimeout(anyCaller().acquire(resource, { attempt, waitMs: 2_000 }));
       const end = answer === undefined ? undefined : now();
       const event = { kind: "acquire", resource, attempt: me, start: begun, end } as const;
       if (answer?.status === 200) {
@@ -168,13 +174,13 @@ const episodes: Record<string, () => Promise<void>> = {
 };
 
 it("at least 100 recorded histories satisfy all invariants", { timeout: 600_000 }, async () => {
-  let judged = 0;
+  let checked = 0;
   for (let round = 0; round < rounds; round += 1)
-    for (const [name, happen] of Object.entries(episodes)) {
+    for (const [name, injectFault] of Object.entries(episodes)) {
       const until = performance.now() + episodeMs;
       const histories = Array.from({ length: resources }, (): HistoryEvent[] => []);
       await Promise.all([
-        happen(),
+        injectFault(),
         ...histories.flatMap((history, index) => {
           const resource = `${namespace}/${nameOf(index)}`;
           return [work(resource, history, until), work(resource, history, until)];
@@ -182,7 +188,7 @@ it("at least 100 recorded histories satisfy all invariants", { timeout: 600_000 
       ]);
       for (const history of histories)
         expect({ name, violations: checkHistory(history) }).toEqual({ name, violations: [] });
-      judged += histories.filter((history) => grantsOf(history).length > 0).length;
+      checked += histories.filter((history) => grantsOf(history).length > 0).length;
     }
-  expect(judged).toBeGreaterThanOrEqual(100 * rounds);
+  expect(checked).toBeGreaterThanOrEqual(100 * rounds);
 });

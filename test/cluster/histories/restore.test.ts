@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
-import { type Answer, type Caller, type Held, heldBy } from "../../support/fenceline/caller.ts";
+import { type CallerResponse, type Caller, type Held, heldBy } from "../../support/fenceline/caller.ts";
 import { type Controller, install, killAll, startController } from "../../support/fenceline/install.ts";
 import { callerFor, readyResource } from "../coordinator/support.ts";
 
@@ -41,10 +41,10 @@ afterAll(() => cluster?.[Symbol.asyncDispose]());
 
 const slowly = { timeout: 90_000, interval: 300 };
 const jump = 2n ** 20n;
-const tokenOf = (answer: Answer): bigint => BigInt(heldBy(answer).token);
+const tokenOf = (answer: CallerResponse): bigint => BigInt(heldBy(answer).token);
 
 /** Acquires and releases `count` times and returns the tokens. */
-const pass = async (caller: Caller, resource: string, count: number): Promise<bigint[]> => {
+const acquireAndRelease = async (caller: Caller, resource: string, count: number): Promise<bigint[]> => {
   const tokens: bigint[] = [];
   for (let round = 0; round < count; round += 1) {
     const answer = await caller.acquire(resource);
@@ -56,8 +56,8 @@ const pass = async (caller: Caller, resource: string, count: number): Promise<bi
 };
 
 /** Retries until granted, because grants are paused for a while after a restore. */
-const granted = async (caller: Caller, resource: string): Promise<Answer> => {
-  let answer: Answer | undefined;
+const granted = async (caller: Caller, resource: string): Promise<CallerResponse> => {
+  let answer: CallerResponse | undefined;
   await expect
     .poll(async () => {
       answer = await caller.acquire(resource, { waitMs: 1000 }).catch(() => undefined);
@@ -76,15 +76,15 @@ interface Survivor {
 }
 
 /** Takes a backup, makes four more grants, keeps the last one held and restores the backup. */
-const history = async (
+const restoreWithLiveHolder = async (
   controller: Controller | undefined,
   resource: string,
   between: () => Promise<void> = async () => {},
 ): Promise<Survivor> => {
   const [alice, bob] = [await call(controller, resource, "alice"), await call(controller, resource, "bob")];
-  const early = await pass(alice, resource, 2);
+  const early = await acquireAndRelease(alice, resource, 2);
   const backup = await cluster.etcd.snapshot();
-  const late = await pass(alice, resource, 3);
+  const late = await acquireAndRelease(alice, resource, 3);
   const last = await bob.acquire(resource);
   expect(last.status).toBe(200);
   await between();
@@ -98,7 +98,7 @@ describe("etcd restore with a live holder", () => {
   }, async () => {
     const [a, b] = await start("restore-a", "restore-b");
     const resource = await readyResource(cluster);
-    const { caller, held, before } = await history(a, resource);
+    const { caller, held, before } = await restoreWithLiveHolder(a, resource);
     const highest = before.at(-1) ?? 0n;
     const carol = await call(b, resource, "carol");
     const next = tokenOf(await granted(carol, resource));
@@ -121,7 +121,7 @@ describe("etcd restore with a live holder", () => {
   }, async () => {
     const [old] = await start("forgot-old");
     const resource = await readyResource(cluster);
-    const { held, before } = await history(old, resource, async () => {
+    const { held, before } = await restoreWithLiveHolder(old, resource, async () => {
       await killAll(cluster, controllers);
       controllers = [];
     });
@@ -136,6 +136,7 @@ describe("etcd restore with a live holder", () => {
     expect(tokenOf(grant)).toBeGreaterThan(highest + jump);
     // Later grants must not use the token range reserved in the restored Lease.
     await carol.release(resource, heldBy(grant));
-    for (const token of await pass(bob, resource, 3)) expect(token).toBeGreaterThan(tokenOf(grant));
+    for (const token of await acquireAndRelease(bob, resource, 3))
+      expect(token).toBeGreaterThan(tokenOf(grant));
   });
 });

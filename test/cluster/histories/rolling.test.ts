@@ -14,7 +14,7 @@ import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
 import { type Caller, heldBy, makeCaller, pathOf } from "../../support/fenceline/caller.ts";
-import { type Front, startFront } from "../../support/fenceline/front.ts";
+import { type LoadBalancer, startLoadBalancer } from "../../support/fenceline/front.ts";
 import {
   type Controller,
   coordinatorCertificate,
@@ -32,7 +32,7 @@ let cluster: Lab;
 collectOnFailure(() => cluster);
 let namespace: string;
 let tokenFile: string;
-let front: Front;
+let front: LoadBalancer;
 interface Replica {
   proxy: HttpProxy;
   controller: Controller;
@@ -83,7 +83,7 @@ beforeAll(async () => {
     timeout: 180_000,
     interval: 2_000,
   });
-  front = await startFront(serving.map(({ controller }) => controller));
+  front = await startLoadBalancer(serving.map(({ controller }) => controller));
 }, 300_000);
 afterAll(async () => {
   await front?.[Symbol.asyncDispose]();
@@ -168,10 +168,10 @@ describe("a rolling update", () => {
     const held = holds.map(({ holding }) => holding);
     const tokens = new Map(holds.map(({ holding, token }) => [holding.resource, token]));
     const ended: string[] = [];
-    let again = 0;
+    let renewalRetries = 0;
     for (const holding of held) {
       holding.lost.addEventListener("abort", () => ended.push(String(holding.lost.reason)));
-      holding.subscribe(({ state }) => (again += state === "uncertain" ? 1 : 0));
+      holding.subscribe(({ state }) => (renewalRetries += state === "uncertain" ? 1 : 0));
     }
 
     const bearer = await readFile(tokenFile, "utf8");
@@ -249,7 +249,7 @@ describe("a rolling update", () => {
     const grants = results.reduce((sum, result) => sum + result.tokens.length, 0);
     const retries = results.reduce((sum, result) => sum + result.retries, 0);
     console.log(
-      `${holders} holders kept, ${again} renewals sent again; ${grants} other grants, ${retries} requests sent again`,
+      `${holders} holders kept, ${renewalRetries} renewals sent again; ${grants} other grants, ${retries} requests sent again`,
     );
     for (const holding of held) await holding.release();
     await caller.close();

@@ -5,7 +5,7 @@ import { leaseKind } from "../../../src/kube/kinds.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
-import { type Connection, created, direct, follow, scribble, untilLevel } from "./world.ts";
+import { type Connection, created, direct, follow, churnLeases, waitUntilSynced } from "./world.ts";
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -20,10 +20,10 @@ describe("reflector under control plane faults", () => {
 
   const setup = async (connection: Connection) => {
     const namespace = await lab.namespace("plane");
-    await scribble(connection.client, namespace);
+    await churnLeases(connection.client, namespace);
     const follower = follow(connection.transport, namespace);
     await follower.reflector.synced();
-    await untilLevel(follower, connection.client, namespace, 10_000);
+    await waitUntilSynced(follower, connection.client, namespace, 10_000);
     return {
       namespace,
       follower,
@@ -47,7 +47,7 @@ describe("reflector under control plane faults", () => {
         await writer.client.update(leaseKind, { ...lease, spec: { holderIdentity: `user:a/${round}` } }),
       );
     }
-    const seconds = await untilLevel(follower, writer.client, namespace, 15_000);
+    const seconds = await waitUntilSynced(follower, writer.client, namespace, 15_000);
     expect(asked() - before).toBeLessThanOrEqual(30 * Math.ceil((performance.now() - start) / 60_000));
     console.log(
       `synced ${seconds.toFixed(1)} s after the last of ten restarts, ${asked() - before} list and watch requests`,
@@ -65,14 +65,14 @@ describe("reflector under control plane faults", () => {
     await expect
       .poll(
         () =>
-          scribble(writer.client, namespace).then(
+          churnLeases(writer.client, namespace).then(
             () => "written",
             () => "not yet",
           ),
         { timeout: 15_000 },
       )
       .toBe("written");
-    await untilLevel(follower, writer.client, namespace, 40_000);
+    await waitUntilSynced(follower, writer.client, namespace, 40_000);
   });
 
   it("rolls the cache back after etcd is restored from a snapshot", {
@@ -83,17 +83,17 @@ describe("reflector under control plane faults", () => {
     const { namespace, follower } = await setup(connection);
     await using _ = follower;
     const snapshot = await lab.etcd.snapshot();
-    for (let i = 0; i < 3; i++) await scribble(writer.client, namespace);
-    await untilLevel(follower, writer.client, namespace, 10_000);
+    for (let i = 0; i < 3; i++) await churnLeases(writer.client, namespace);
+    await waitUntilSynced(follower, writer.client, namespace, 10_000);
     const before = BigInt(follower.reflector.stats().resourceVersion ?? 0);
     const objects = follower.reflector.stats().objects;
     await lab.etcd.restore(snapshot);
-    await untilLevel(follower, writer.client, namespace, 40_000);
+    await waitUntilSynced(follower, writer.client, namespace, 40_000);
     expect(BigInt(follower.reflector.stats().resourceVersion ?? 0)).toBeLessThan(before);
     expect(follower.reflector.stats().objects).toBeLessThan(objects);
     expect(follower.regressions()).toBe(1);
-    await scribble(writer.client, namespace);
-    await untilLevel(follower, writer.client, namespace, 5_000);
+    await churnLeases(writer.client, namespace);
+    await waitUntilSynced(follower, writer.client, namespace, 5_000);
   });
 
   it("resyncs when etcd is restored under a running API server that restarts later", {
@@ -104,20 +104,20 @@ describe("reflector under control plane faults", () => {
     const { namespace, follower } = await setup(connection);
     await using _ = follower;
     const snapshot = await lab.etcd.snapshot();
-    for (let i = 0; i < 3; i++) await scribble(writer.client, namespace);
-    await untilLevel(follower, writer.client, namespace, 10_000);
+    for (let i = 0; i < 3; i++) await churnLeases(writer.client, namespace);
+    await waitUntilSynced(follower, writer.client, namespace, 10_000);
     await lab.etcd.stop();
     const data = join(lab.folder, "etcd");
     await rm(data, { recursive: true });
     await cp(snapshot, data, { recursive: true });
     await lab.etcd.start();
     // The cache must match the API server, even if the server's own state is stale.
-    await untilLevel(follower, writer.client, namespace, 45_000);
+    await waitUntilSynced(follower, writer.client, namespace, 45_000);
     await lab.apiserver.kill();
     await lab.apiserver.start();
-    await untilLevel(follower, writer.client, namespace, 45_000);
+    await waitUntilSynced(follower, writer.client, namespace, 45_000);
     expect(follower.regressions()).toBeGreaterThan(0);
-    await scribble(writer.client, namespace);
-    await untilLevel(follower, writer.client, namespace, 5_000);
+    await churnLeases(writer.client, namespace);
+    await waitUntilSynced(follower, writer.client, namespace, 5_000);
   });
 });

@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { leaseKind } from "../../../src/kube/kinds.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
-import { direct, follow, startProxy, untilLevel } from "./world.ts";
+import { direct, follow, startProxy, waitUntilSynced } from "./world.ts";
 
 const cluster = sharedCluster();
 const list = { verb: "list" } as const;
@@ -81,10 +81,10 @@ describe.concurrent("a list on a real API server eventually completes", () => {
     await using follower = follow(through.transport, namespace);
     await pause(1_000);
     await later?.();
-    await untilLevel(follower, server.client, namespace, 60_000);
+    await waitUntilSynced(follower, server.client, namespace, 60_000);
     expect(follower.reflector.list()).toHaveLength(620);
     const minutes = Math.ceil((performance.now() - start) / 60_000);
-    const asked = through.proxy.total({ verb: "list" }) + through.proxy.total({ verb: "watch" });
-    expect(asked).toBeLessThanOrEqual(30 * minutes);
+    const requests = through.proxy.total({ verb: "list" }) + through.proxy.total({ verb: "watch" });
+    expect(requests).toBeLessThanOrEqual(30 * minutes);
   });
 });

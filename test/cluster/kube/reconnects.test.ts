@@ -3,7 +3,7 @@ import { runInNewContext } from "node:vm";
 import { expect, it } from "vitest";
 import { type Clock, systemClock } from "../../../src/runtime/clock.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { direct, follow, scribble, startProxy, untilLevel } from "./world.ts";
+import { direct, follow, churnLeases, startProxy, waitUntilSynced } from "./world.ts";
 
 const cluster = sharedCluster();
 
@@ -11,7 +11,7 @@ setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc") as () => void;
 
 /** Runs backoff 1,000 times faster, because only the number of reconnects matters. */
-const hasty: Clock = { ...systemClock, sleep: (ms, signal) => systemClock.sleep(ms / 1000, signal) };
+const fastClock: Clock = { ...systemClock, sleep: (ms, signal) => systemClock.sleep(ms / 1000, signal) };
 
 const rounds = process.env["FENCELINE_LONG"] ? 10_000 : 1_000;
 
@@ -19,12 +19,12 @@ it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, asy
   await using server = direct(cluster);
   await using through = await startProxy(cluster);
   const namespace = await cluster.namespace("reconnects");
-  await scribble(server.client, namespace);
+  await churnLeases(server.client, namespace);
   let resumed = 0;
   const wanted = Promise.withResolvers<void>();
   const heap: number[] = [];
   await using follower = follow(through.transport, namespace, {
-    clock: hasty,
+    clock: fastClock,
     onResumed() {
       resumed++;
       if (resumed % (rounds / 10) === 0) {
@@ -39,7 +39,7 @@ it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, asy
   await expect.poll(() => through.proxy.counts()["watch leases"]).toBe(1);
   through.proxy.wire.cut();
   await wanted.promise;
-  await untilLevel(follower, server.client, namespace, 30_000);
+  await waitUntilSynced(follower, server.client, namespace, 30_000);
   expect(follower.reflector.stats().interruptions).toBeGreaterThanOrEqual(rounds);
   expect(through.proxy.wire.connections()).toBeLessThanOrEqual(4);
   // The first sample is the baseline, taken after the JIT, connection pools and proxy have warmed up.

@@ -3,7 +3,15 @@ import { describe, expect, it, vi } from "vitest";
 import { leaseKind } from "../../../src/kube/kinds.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
-import { changedKubeconfig, connect, direct, follow, scribble, startProxy, untilLevel } from "./world.ts";
+import {
+  changedKubeconfig,
+  connect,
+  direct,
+  follow,
+  churnLeases,
+  startProxy,
+  waitUntilSynced,
+} from "./world.ts";
 
 const cluster = sharedCluster();
 const watch = { verb: "watch" } as const;
@@ -107,19 +115,19 @@ describe.concurrent("a watch on a real API server misses nothing", () => {
     await using through = await startProxy(cluster, { timeoutMs: 5_000 });
     const namespace = await cluster.namespace("watch");
     const { client } = server;
-    await scribble(client, namespace);
+    await churnLeases(client, namespace);
     await using follower = follow(through.transport, namespace);
     await follower.reflector.synced();
-    await untilLevel(follower, client, namespace, 10_000);
+    await waitUntilSynced(follower, client, namespace, 10_000);
     const start = performance.now();
     through.proxy.reset();
-    await fault(through.proxy, () => scribble(client, namespace));
-    await untilLevel(follower, client, namespace, boundMs);
-    await scribble(client, namespace);
-    await untilLevel(follower, client, namespace, 5_000);
+    await fault(through.proxy, () => churnLeases(client, namespace));
+    await waitUntilSynced(follower, client, namespace, boundMs);
+    await churnLeases(client, namespace);
+    await waitUntilSynced(follower, client, namespace, 5_000);
     const minutes = Math.ceil((performance.now() - start) / 60_000);
-    const asked = through.proxy.total({ verb: "list" }) + through.proxy.total({ verb: "watch" });
-    expect(asked).toBeLessThanOrEqual(30 * minutes);
+    const requests = through.proxy.total({ verb: "list" }) + through.proxy.total({ verb: "watch" });
+    expect(requests).toBeLessThanOrEqual(30 * minutes);
   });
 });
 
@@ -132,18 +140,18 @@ describe.concurrent("a stalled watch", () => {
     const namespace = await cluster.namespace("silence");
     await using follower = follow(through.transport, namespace);
     await follower.reflector.synced();
-    await untilLevel(follower, server.client, namespace, 10_000);
+    await waitUntilSynced(follower, server.client, namespace, 10_000);
     const accepted = () => through.counts.some(({ verb, code }) => verb === "watch" && code === "200");
     await vi.waitFor(() => expect(accepted()).toBe(true));
     const broken = through.proxy.wire.halfOpen("down");
-    await scribble(server.client, namespace);
+    await churnLeases(server.client, namespace);
     await vi.waitFor(() => expect(follower.interruptions[0]).toMatch(/silent/), {
       timeout: 37_000,
       interval: 250,
     });
     expect(follower.reflector.healthy()).toBe(false);
     broken.heal();
-    await untilLevel(follower, server.client, namespace, 25_000);
+    await waitUntilSynced(follower, server.client, namespace, 25_000);
   });
 });
 
@@ -177,14 +185,14 @@ describe.concurrent("bearer token rotation", () => {
     await cluster.kubectl(["delete", "serviceaccount", "one", "-n", namespace]);
     for (let i = 0; i < 3; i++)
       expect(await rotating.client.list(leaseKind, { namespace })).toMatchObject({ items: [] });
-    await scribble(server.client, namespace);
-    await untilLevel(follower, server.client, namespace, 5_000);
+    await churnLeases(server.client, namespace);
+    await waitUntilSynced(follower, server.client, namespace, 5_000);
     // Wait until the watch opened with the old bearer token has ended.
     const watches = () => rotating.counts.filter(({ verb }) => verb === "watch").length;
     const before = watches();
     await vi.waitFor(() => expect(watches()).toBeGreaterThan(before), { timeout: 40_000, interval: 500 });
-    await scribble(server.client, namespace);
-    await untilLevel(follower, server.client, namespace, 5_000);
+    await churnLeases(server.client, namespace);
+    await waitUntilSynced(follower, server.client, namespace, 5_000);
     expect(rotating.counts.filter(({ code }) => code === "401")).toEqual([]);
     expect(follower.interruptions).toEqual([]);
     // Three lists from this test and the reflector's initial one. Watches that end with a bookmark need no

@@ -80,9 +80,9 @@ interface Kubeconfig {
   users: { user: Record<string, unknown> }[];
 }
 
-const folder = mkdtempSync(join(tmpdir(), "fenceline-kube-"));
-afterAll(() => rmSync(folder, { recursive: true }));
-const temporary = (): string => join(folder, randomUUID());
+const directory = mkdtempSync(join(tmpdir(), "fenceline-kube-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+const temporary = (): string => join(directory, randomUUID());
 
 /** Writes a modified copy of the cluster's kubeconfig and returns its path. */
 export const changedKubeconfig = (cluster: Cluster, change: KubeconfigChange): string => {
@@ -97,7 +97,7 @@ export const changedKubeconfig = (cluster: Cluster, change: KubeconfigChange): s
 export interface Follower extends AsyncDisposable {
   reflector: Reflector<LeaseObject>;
   /** State reconstructed from the change notifications. */
-  told: Map<string, string>;
+  notified: Map<string, string>;
   interruptions: string[];
   regressions: () => number;
 }
@@ -111,7 +111,7 @@ export const follow = (
   namespace: string,
   options: { clock?: Clock; onResumed?: () => void } = {},
 ): Follower => {
-  const told = new Map<string, string>();
+  const notified = new Map<string, string>();
   const interruptions: string[] = [];
   let regressions = 0;
   const stop = new AbortController();
@@ -124,10 +124,10 @@ export const follow = (
     log: silentLogger,
     onChange: (change) => {
       const { name } = change.object.metadata;
-      if ((change.type === "added") === told.has(name))
+      if ((change.type === "added") === notified.has(name))
         throw new Error(`${change.type} event for ${name} contradicts earlier events`);
-      if (change.type === "deleted") told.delete(name);
-      else told.set(name, stateOf(change.object));
+      if (change.type === "deleted") notified.delete(name);
+      else notified.set(name, stateOf(change.object));
     },
     onInterrupted: (reason) => interruptions.push(reason),
     onRegressed: () => regressions++,
@@ -136,7 +136,7 @@ export const follow = (
   const done = reflector.start(stop.signal);
   return {
     reflector,
-    told,
+    notified,
     interruptions,
     regressions: () => regressions,
     async [Symbol.asyncDispose]() {
@@ -152,8 +152,8 @@ const stored = async (client: KubeClient, namespace: string): Promise<Map<string
 };
 
 /** Waits until both the cache and the notified state equal a fresh list. Returns the elapsed seconds. */
-export const untilLevel = async (
-  { reflector, told }: Follower,
+export const waitUntilSynced = async (
+  { reflector, notified }: Follower,
   client: KubeClient,
   namespace: string,
   withinMs: number,
@@ -164,7 +164,7 @@ export const untilLevel = async (
       const fresh = await stored(client, namespace);
       const cached = new Map(reflector.list().map((lease) => [lease.metadata.name, stateOf(lease)]));
       expect(cached).toEqual(fresh);
-      expect(told).toEqual(fresh);
+      expect(notified).toEqual(fresh);
       expect(reflector.healthy()).toBe(true);
     },
     { timeout: withinMs, interval: 250 },
@@ -180,7 +180,7 @@ export const created = <T>(result: WriteResult<T>): T => {
 };
 
 /** Creates, updates, deletes and recreates Leases. */
-export const scribble = async (client: KubeClient, namespace: string): Promise<void> => {
+export const churnLeases = async (client: KubeClient, namespace: string): Promise<void> => {
   const id = randomUUID().slice(0, 8);
   const make = async (name: string) =>
     created(

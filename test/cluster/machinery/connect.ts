@@ -28,8 +28,8 @@ export const connect = async (cluster: { server: string; kubeconfig: string }): 
       key: pem(users[0].user["client-key-data"]),
     },
   });
-  const folder = await mkdtemp(join(tmpdir(), "fenceline-machinery-"));
-  const kubeconfig = join(folder, "kubeconfig");
+  const directory = await mkdtemp(join(tmpdir(), "fenceline-machinery-"));
+  const kubeconfig = join(directory, "kubeconfig");
   await writeFile(kubeconfig, proxy.kubeconfig({}), { mode: 0o600 });
   const access = loadKubeConfig({ from: "file", path: kubeconfig }, systemClock);
   const transport = makeTransport({ access, clock: systemClock });
@@ -40,7 +40,7 @@ export const connect = async (cluster: { server: string; kubeconfig: string }): 
     async [Symbol.asyncDispose]() {
       await transport.close();
       await proxy.close();
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     },
   };
 };

@@ -7,7 +7,7 @@ import { type Connection, connect } from "./connect.ts";
 
 const cluster = sharedCluster();
 
-const recorderOf = ({ client }: Connection) =>
+const makeRecorder = ({ client }: Connection) =>
   makeEventRecorder({
     client,
     controller: "fenceline.dev/controller",
@@ -34,21 +34,21 @@ const subjects = (namespace: string): { orders: Subject; pod: Subject } => ({
   },
 });
 
-const inTime = () => AbortSignal.timeout(30_000);
+const flushTimeout = () => AbortSignal.timeout(30_000);
 
 describe("events on a real API server", () => {
   it("shows an ownership transfer in kubectl get events", async () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders, pod } = subjects(namespace);
-    const recorder = recorderOf(connection);
+    const recorder = makeRecorder(connection);
     recorder.record({
       regarding: orders,
       reason: "LeaseExpired",
       note: "pod worker-0 did not renew token 42",
     });
     recorder.record({ regarding: orders, pod, reason: "TokenGranted", note: "pod worker-1 holds token 43" });
-    await recorder.flush(inTime());
+    await recorder.flush(flushTimeout());
     expect(recorder.dropped()).toBe(0);
 
     const table = await cluster.kubectl([
@@ -69,7 +69,7 @@ describe("events on a real API server", () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders } = subjects(namespace);
-    const recorder = recorderOf(connection);
+    const recorder = makeRecorder(connection);
     const again = () =>
       recorder.record({
         regarding: orders,
@@ -79,7 +79,7 @@ describe("events on a real API server", () => {
     again();
     await expect.poll(() => connection.proxy.writes(), { timeout: 20_000 }).toEqual({ "create events": 1 });
     for (let i = 0; i < 6; i++) again();
-    await recorder.flush(inTime());
+    await recorder.flush(flushTimeout());
     expect(connection.proxy.writes()).toEqual({ "create events": 1, "patch events": 1 });
     const { items } = JSON.parse(
       await cluster.kubectl(["get", "events.events.k8s.io", "-n", namespace, "-o", "json"]),
@@ -93,14 +93,14 @@ describe("events on a real API server", () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders } = subjects(namespace);
-    const recorder = recorderOf(connection);
+    const recorder = makeRecorder(connection);
     recorder.record({
       regarding: { ...orders, namespace: "not-there" },
       reason: "Waiting",
       note: "nobody reads this",
     });
     recorder.record({ regarding: orders, reason: "Waiting", note: "€".repeat(2000) });
-    await recorder.flush(inTime());
+    await recorder.flush(flushTimeout());
     expect(recorder.dropped()).toBe(1);
     expect(await cluster.kubectl(["get", "events", "-n", namespace])).toContain("€€€…");
   });
@@ -109,14 +109,14 @@ describe("events on a real API server", () => {
     await using connection = await connect(cluster);
     const namespace = await cluster.namespace("events");
     const { orders } = subjects(namespace);
-    const recorder = recorderOf(connection);
+    const recorder = makeRecorder(connection);
     using lost = connection.proxy.loseAnswer({ verb: "create", resource: "events" }, { times: 1 });
     recorder.record({ regarding: orders, reason: "LeaseReleased", note: "pod worker-1 gave back token 43" });
     await lost.hit(1);
     await expect
       .poll(() => connection.proxy.total({ verb: "create", resource: "events" }), { timeout: 20_000 })
       .toBe(2);
-    await recorder.flush(inTime());
+    await recorder.flush(flushTimeout());
     expect(recorder.dropped()).toBe(0);
     const { items } = JSON.parse(await cluster.kubectl(["get", "events", "-n", namespace, "-o", "json"]));
     expect(items).toHaveLength(1);

@@ -66,26 +66,28 @@ describe("leader election between processes", () => {
   });
 
   it("a standby writes nothing on SIGTERM and does not affect the leader", async () => {
-    await using ofLeader = await connect(cluster);
-    await using ofStandby = await connect(cluster);
+    await using leaderConnection = await connect(cluster);
+    await using standbyConnection = await connect(cluster);
     const namespace = await cluster.namespace("leader");
-    const leader = start(ofLeader.kubeconfig, namespace, "leader", 15);
+    const leader = start(leaderConnection.kubeconfig, namespace, "leader", 15);
     await expect.poll(() => holder(namespace), { timeout: 30_000 }).toBe("leader");
-    const standby = start(ofStandby.kubeconfig, namespace, "standby", 15);
+    const standby = start(standbyConnection.kubeconfig, namespace, "standby", 15);
     await expect
-      .poll(() => ofStandby.proxy.total({ verb: "get", resource: "leases" }), { timeout: 30_000 })
+      .poll(() => standbyConnection.proxy.total({ verb: "get", resource: "leases" }), { timeout: 30_000 })
       .toBeGreaterThan(1);
 
     expect(await standby.end("SIGTERM")).toBe(0);
-    expect(ofStandby.proxy.writes()).toEqual({});
-    expect(ofStandby.proxy.counts()).toEqual({ "get leases": expect.any(Number) });
+    expect(standbyConnection.proxy.writes()).toEqual({});
+    expect(standbyConnection.proxy.counts()).toEqual({ "get leases": expect.any(Number) });
     expect(await holder(namespace)).toBe("leader");
 
     // On SIGTERM the leader releases the Lease with one write.
-    const before = ofLeader.proxy.total({ verb: "update", resource: "leases" });
+    const before = leaderConnection.proxy.total({ verb: "update", resource: "leases" });
     expect(await leader.end("SIGTERM")).toBe(0);
     expect(await holder(namespace)).toBe("");
-    expect(ofLeader.proxy.total({ verb: "update", resource: "leases" }) - before).toBeLessThanOrEqual(2);
+    expect(leaderConnection.proxy.total({ verb: "update", resource: "leases" }) - before).toBeLessThanOrEqual(
+      2,
+    );
     expect(leader.output()).toContain("leadership released");
   });
 });

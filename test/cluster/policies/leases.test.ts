@@ -1,39 +1,46 @@
 import { beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { leaderLease, leaseAnnotations, resourceLabel, systemNamespace } from "../../../src/api/names.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { kubectlWith, refusal, us } from "../crds/support.ts";
-import { bound, credit, enforced, lease, type LeaseBody, untilMay } from "./support.ts";
+import { kubectlWith, expectRejection, asFenceline } from "../crds/support.ts";
+import {
+  bindDefaultRole,
+  tokenAnnotations,
+  installAndEnforcePolicies,
+  lease,
+  type LeaseBody,
+  waitForPermission,
+} from "./support.ts";
 
 const cluster = sharedCluster();
 let ns: string;
 let name: string;
-let people: { who: string; as: string[] }[];
-let made = 0;
+let users: { who: string; as: string[] }[];
+let counter = 0;
 
 beforeAll(async () => {
-  await enforced(cluster);
+  await installAndEnforcePolicies(cluster);
   ns = await cluster.namespace("shop");
-  people = [
+  users = [
     { who: "cluster administrator", as: [] },
-    { who: "administrator of the namespace", as: await bound(cluster, ns, "admin") },
+    { who: "administrator of the namespace", as: await bindDefaultRole(cluster, ns, "admin") },
   ];
   // Grant Lease permissions explicitly, so that denials come from the policy and not RBAC.
   const anything = ["--verb=*", "--resource=leases.coordination.k8s.io"];
   await cluster.kubectl(["create", "role", "leases", "-n", ns, ...anything]);
   const admin = `admin-of-${ns}`;
   await cluster.kubectl(["create", "rolebinding", "leases", "-n", ns, "--role=leases", `--user=${admin}`]);
-  await untilMay(cluster, [`--as=${admin}`], "update", "leases.coordination.k8s.io", "-n", ns);
+  await waitForPermission(cluster, [`--as=${admin}`], "update", "leases.coordination.k8s.io", "-n", ns);
 });
 beforeEach(() => {
-  made += 1;
-  name = `orders-${made}`;
+  counter += 1;
+  name = `orders-${counter}`;
 });
 
-const create = (body: LeaseBody, as: readonly string[] = us) =>
+const create = (body: LeaseBody, as: readonly string[] = asFenceline) =>
   kubectlWith(cluster, ["create", "-f", "-", ...as], body);
-const replace = (body: LeaseBody, as: readonly string[] = us) =>
+const replace = (body: LeaseBody, as: readonly string[] = asFenceline) =>
   kubectlWith(cluster, ["replace", "-f", "-", ...as], body);
-const merge = (patch: object, as: readonly string[] = us) =>
+const merge = (patch: object, as: readonly string[] = asFenceline) =>
   cluster.kubectl([
     "patch",
     "lease",
@@ -53,18 +60,21 @@ const path = () => `/apis/coordination.k8s.io/v1/namespaces/${ns}/leases/fenceli
 const granted = async (token: string, holder = "pod:a/1") => {
   await create(lease(ns, name));
   const { metadata } = await read();
-  await merge({ metadata: { annotations: credit(metadata.uid, token) }, spec: { holderIdentity: holder } });
+  await merge({
+    metadata: { annotations: tokenAnnotations(metadata.uid, token) },
+    spec: { holderIdentity: holder },
+  });
   return read();
 };
 
-const ours = `Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release`;
+const deniedMessage = `Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release`;
 
 describe("users other than Fenceline", () => {
   test("may not create a Fenceline Lease", async () => {
-    for (const { as } of people)
+    for (const { as } of users)
       expect(
-        await refusal(create(lease(ns, name, { notes: { [leaseAnnotations.resource]: name } }), as)),
-      ).toContain(`${ours} ${ns}/${name} --force --reason ..."`);
+        await expectRejection(create(lease(ns, name, { notes: { [leaseAnnotations.resource]: name } }), as)),
+      ).toContain(`${deniedMessage} ${ns}/${name} --force --reason ..."`);
   });
 
   test.each<[string, (as: string[]) => Promise<string>]>([
@@ -89,14 +99,16 @@ describe("users other than Fenceline", () => {
     ],
   ])("may not %s", async (_, attack) => {
     const before = await granted("42");
-    for (const { as } of people) expect(await refusal(attack(as))).toContain(ours);
+    for (const { as } of users) expect(await expectRejection(attack(as))).toContain(deniedMessage);
     expect(await read()).toEqual(before);
   });
 
   test("may not add the label to a Lease of their own", async () => {
-    await create(lease(ns, name, { label: null, holder: "me", notes: credit("forged", "1") }), []);
-    for (const { as } of people)
-      expect(await refusal(merge({ metadata: { labels: { [resourceLabel]: name } } }, as))).toContain(ours);
+    await create(lease(ns, name, { label: null, holder: "me", notes: tokenAnnotations("forged", "1") }), []);
+    for (const { as } of users)
+      expect(await expectRejection(merge({ metadata: { labels: { [resourceLabel]: name } } }, as))).toContain(
+        deniedMessage,
+      );
   });
 
   test("may write a Lease back unchanged, as storage migration does", async () => {
@@ -107,7 +119,7 @@ describe("users other than Fenceline", () => {
 
   test("may delete Leases individually, in the foreground or as a collection", async () => {
     await granted("42");
-    await cluster.kubectl(["delete", "lease", `fenceline-${name}`, "-n", ns, ...(people[1]?.as ?? [])]);
+    await cluster.kubectl(["delete", "lease", `fenceline-${name}`, "-n", ns, ...(users[1]?.as ?? [])]);
     await granted("43");
     await cluster.kubectl([
       "delete",
@@ -120,7 +132,9 @@ describe("users other than Fenceline", () => {
     ]);
     const { metadata } = await granted("44");
     await cluster.kubectl(["delete", "--raw", `/apis/coordination.k8s.io/v1/namespaces/${ns}/leases`]);
-    expect(await refusal(cluster.kubectl(["get", "lease", metadata.name, "-n", ns]))).toContain("NotFound");
+    expect(await expectRejection(cluster.kubectl(["get", "lease", metadata.name, "-n", ns]))).toContain(
+      "NotFound",
+    );
   });
 });
 
@@ -128,8 +142,10 @@ describe("Fenceline's service account", () => {
   test("may create a Lease only without a holder or token", async () => {
     const empty =
       "a Lease of a fenced resource starts without a holder and without a token: create it empty, then acquire";
-    expect(await refusal(create(lease(ns, name, { holder: "pod:a/1" })))).toContain(empty);
-    expect(await refusal(create(lease(ns, name, { notes: credit("x", "1") })))).toContain(empty);
+    expect(await expectRejection(create(lease(ns, name, { holder: "pod:a/1" })))).toContain(empty);
+    expect(await expectRejection(create(lease(ns, name, { notes: tokenAnnotations("x", "1") })))).toContain(
+      empty,
+    );
     await create(lease(ns, name));
   });
 
@@ -140,34 +156,36 @@ describe("Fenceline's service account", () => {
     ["9007199254740993", "9007199254740992"],
   ])("may not lower a token from %s to %s", async (from, to) => {
     const { metadata } = await granted(from);
-    expect(await refusal(merge({ metadata: { annotations: credit(metadata.uid, to) } }))).toContain(
+    expect(
+      await expectRejection(merge({ metadata: { annotations: tokenAnnotations(metadata.uid, to) } })),
+    ).toContain(
       `${leaseAnnotations.token} cannot decrease from ${from} to ${to}: tokens must keep increasing`,
     );
   });
 
   test("may raise a token to the maximum", async () => {
     const { metadata } = await granted("9223372036854775806");
-    await merge({ metadata: { annotations: credit(metadata.uid, "9223372036854775807") } });
+    await merge({ metadata: { annotations: tokenAnnotations(metadata.uid, "9223372036854775807") } });
     expect((await read()).metadata.annotations?.[leaseAnnotations.token]).toBe("9223372036854775807");
   });
 
   test("may not remove the token or all annotations", async () => {
     await granted("42");
     const message = `${leaseAnnotations.token} cannot decrease from 42 to nothing: tokens must keep increasing`;
-    expect(await refusal(merge({ metadata: { annotations: { [leaseAnnotations.token]: null } } }))).toContain(
-      message,
-    );
-    expect(await refusal(merge({ metadata: { annotations: null } }))).toContain("is immutable");
+    expect(
+      await expectRejection(merge({ metadata: { annotations: { [leaseAnnotations.token]: null } } })),
+    ).toContain(message);
+    expect(await expectRejection(merge({ metadata: { annotations: null } }))).toContain("is immutable");
   });
 
   test("may not change the credit-uid annotation", async () => {
     await granted("42");
     const message = `${leaseAnnotations.creditUid} is immutable`;
     expect(
-      await refusal(merge({ metadata: { annotations: { [leaseAnnotations.creditUid]: "other" } } })),
+      await expectRejection(merge({ metadata: { annotations: { [leaseAnnotations.creditUid]: "other" } } })),
     ).toContain(message);
     expect(
-      await refusal(merge({ metadata: { annotations: { [leaseAnnotations.creditUid]: null } } })),
+      await expectRejection(merge({ metadata: { annotations: { [leaseAnnotations.creditUid]: null } } })),
     ).toContain(message);
   });
 
@@ -176,9 +194,11 @@ describe("Fenceline's service account", () => {
     const message = `the label ${resourceLabel} is immutable: delete the Lease instead`;
     // Two policies deny this, and the API server reports the one it evaluates first.
     const outside = `Fenceline writes only Leases with the label ${resourceLabel}`;
-    const taken = await refusal(merge({ metadata: { labels: null } }));
+    const taken = await expectRejection(merge({ metadata: { labels: null } }));
     expect([message, outside].filter((text) => taken.includes(text))).not.toEqual([]);
-    expect(await refusal(merge({ metadata: { labels: { [resourceLabel]: "other" } } }))).toContain(message);
+    expect(await expectRejection(merge({ metadata: { labels: { [resourceLabel]: "other" } } }))).toContain(
+      message,
+    );
   });
 
   test.each(["-1", "042", "1e3", "+7", " 7", "0x10", "seven", "9223372036854775808", "99999999999999999999"])(
@@ -186,27 +206,29 @@ describe("Fenceline's service account", () => {
     async (token) => {
       const { metadata } = await granted("42");
       const message = `${leaseAnnotations.token} and ${leaseAnnotations.ceiling} must be decimal strings from 0 to 9223372036854775807 without sign or leading zero`;
-      expect(await refusal(merge({ metadata: { annotations: credit(metadata.uid, token) } }))).toContain(
-        message,
-      );
       expect(
-        await refusal(merge({ metadata: { annotations: credit(metadata.uid, "42", token) } })),
+        await expectRejection(merge({ metadata: { annotations: tokenAnnotations(metadata.uid, token) } })),
+      ).toContain(message);
+      expect(
+        await expectRejection(
+          merge({ metadata: { annotations: tokenAnnotations(metadata.uid, "42", token) } }),
+        ),
       ).toContain(message);
     },
   );
 
   test("may replace a token range that was reserved for another Lease", async () => {
     await create(lease(ns, name));
-    await merge({ metadata: { annotations: credit("of-a-deleted-lease", "42") } });
+    await merge({ metadata: { annotations: tokenAnnotations("of-a-deleted-lease", "42") } });
     const { metadata } = await read();
-    await merge({ metadata: { annotations: credit(metadata.uid, "7") } });
+    await merge({ metadata: { annotations: tokenAnnotations(metadata.uid, "7") } });
     expect((await read()).metadata.annotations?.[leaseAnnotations.token]).toBe("7");
   });
 
   test("may adopt a free Lease only by clearing its token", async () => {
-    await create(lease(ns, name, { label: null, notes: credit("forged", "100") }), []);
+    await create(lease(ns, name, { label: null, notes: tokenAnnotations("forged", "100") }), []);
     const label = { labels: { [resourceLabel]: name } };
-    expect(await refusal(merge({ metadata: label }))).toContain(
+    expect(await expectRejection(merge({ metadata: label }))).toContain(
       "starts without a holder and without a token",
     );
     await merge({ metadata: { ...label, annotations: null } });
@@ -215,7 +237,7 @@ describe("Fenceline's service account", () => {
   test("may not adopt a held Lease", async () => {
     await create(lease(ns, name, { label: null, holder: "somebody" }), []);
     expect(
-      await refusal(
+      await expectRejection(
         merge({ metadata: { labels: { [resourceLabel]: name } }, spec: { holderIdentity: null } }),
       ),
     ).toContain("a Lease that has a holder cannot be adopted: wait until it is free, or delete it");
@@ -223,18 +245,18 @@ describe("Fenceline's service account", () => {
 
   test("may not write unlabelled Leases except the leader election Lease", async () => {
     const message = `Fenceline writes only Leases with the label ${resourceLabel}, and ${leaderLease} in ${systemNamespace}`;
-    expect(await refusal(create(lease(ns, name, { label: null })))).toContain(message);
+    expect(await expectRejection(create(lease(ns, name, { label: null })))).toContain(message);
     await create(lease(ns, name, { label: null }), []);
-    expect(await refusal(merge({ spec: { holderIdentity: "us" } }))).toContain(message);
+    expect(await expectRejection(merge({ spec: { holderIdentity: "us" } }))).toContain(message);
 
     const leader = lease(systemNamespace, "leader", { label: null, holder: "us" });
     leader.metadata.name = leaderLease;
-    await kubectlWith(cluster, ["create", "--dry-run=server", "-f", "-", ...us], leader);
+    await kubectlWith(cluster, ["create", "--dry-run=server", "-f", "-", ...asFenceline], leader);
     leader.metadata.namespace = ns;
-    expect(await refusal(create(leader))).toContain(message);
+    expect(await expectRejection(create(leader))).toContain(message);
 
     const node = lease("kube-node-lease", "node", { label: null, holder: "us" });
-    expect(await refusal(create(node))).toContain(message);
+    expect(await expectRejection(create(node))).toContain(message);
   });
 });
 
@@ -257,9 +279,11 @@ describe("a PUT without a UID to a deleted Lease", () => {
   });
 
   test("is denied by the policy, even for Fenceline", async () => {
-    const ghost = await deleted(lease(ns, name), us);
-    expect(await refusal(put(ghost, us))).toContain("starts without a holder and without a token");
-    expect(await refusal(cluster.kubectl(["get", "lease", `fenceline-${name}`, "-n", ns]))).toContain(
+    const ghost = await deleted(lease(ns, name), asFenceline);
+    expect(await expectRejection(put(ghost, asFenceline))).toContain(
+      "starts without a holder and without a token",
+    );
+    expect(await expectRejection(cluster.kubectl(["get", "lease", `fenceline-${name}`, "-n", ns]))).toContain(
       "NotFound",
     );
   });

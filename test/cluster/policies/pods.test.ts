@@ -5,21 +5,21 @@ import { inject } from "../../../src/webhook/inject.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { patched } from "../../support/json-patch.ts";
 import { optedIn, settings as base, type TestContainer, type TestPod } from "../../support/pods.ts";
-import { kubectlWith, refusal } from "../crds/support.ts";
-import { enforced } from "./support.ts";
+import { kubectlWith, expectRejection } from "../crds/support.ts";
+import { installAndEnforcePolicies } from "./support.ts";
 
 const cluster = sharedCluster();
 const settings = { ...base, image: `${imageRepository}:1.0.0` };
 let ns: string;
 
 beforeAll(async () => {
-  await enforced(cluster);
+  await installAndEnforcePolicies(cluster);
   ns = await cluster.namespace("shop");
 });
 
 const create = (pod: object, ...args: string[]) =>
   kubectlWith(cluster, ["create", "-n", ns, "-f", "-", ...args], pod);
-const tried = (pod: object) => create(pod, "--dry-run=server");
+const dryRun = (pod: object) => create(pod, "--dry-run=server");
 
 /** Builds a pod as the webhook would inject it, then applies `change`. */
 const injected = (change: (agent: TestContainer, pod: TestPod) => void = () => {}): TestPod => {
@@ -34,12 +34,12 @@ const injected = (change: (agent: TestContainer, pod: TestPod) => void = () => {
 describe("an opted-in pod", () => {
   test("is admitted with any version of the agent", async () => {
     for (const tag of [":1.0.0", ":2.0.0", `@sha256:${"a".repeat(64)}`])
-      expect(await tried(injected((agent) => (agent.image = imageRepository + tag)))).toContain("created");
+      expect(await dryRun(injected((agent) => (agent.image = imageRepository + tag)))).toContain("created");
   });
 
   test("is rejected without an agent", async () => {
     await expect
-      .poll(() => refusal(tried(optedIn())), { timeout: 20_000 })
+      .poll(() => expectRejection(dryRun(optedIn())), { timeout: 20_000 })
       .toContain("this pod opts in to Fenceline (label fenceline.dev/inject) but has no agent");
     const ordinary = injected((_, pod) => {
       pod.spec.containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])];
@@ -47,7 +47,7 @@ describe("an opted-in pod", () => {
       for (const each of pod.spec.containers) delete each.restartPolicy;
       delete pod.spec.containers[1]?.startupProbe;
     });
-    expect(await refusal(tried(ordinary))).toContain("has no agent");
+    expect(await expectRejection(dryRun(ordinary))).toContain("has no agent");
   });
 
   test.each<[string, (agent: TestContainer, pod: TestPod) => void]>([
@@ -68,7 +68,7 @@ describe("an opted-in pod", () => {
       },
     ],
   ])("is rejected with an agent that has %s", async (_, change) => {
-    expect(await refusal(tried(injected(change)))).toContain(
+    expect(await expectRejection(dryRun(injected(change)))).toContain(
       "the container fenceline-agent is not the one that Fenceline injects",
     );
   });
@@ -78,8 +78,8 @@ describe("an opted-in pod", () => {
       ...optedIn(),
       metadata: { name: "worker", labels: { "fenceline.dev/inject": value } },
     });
-    expect(await refusal(tried(label("yes")))).toContain('must be "true" or "false"');
-    await tried(label("false"));
+    expect(await expectRejection(dryRun(label("yes")))).toContain('must be "true" or "false"');
+    await dryRun(label("false"));
   });
 
   test("has immutable Fenceline labels and annotations, but allows other updates and deletion", async () => {
@@ -87,16 +87,16 @@ describe("an opted-in pod", () => {
     await create({ ...optedIn(), metadata: { name: "plain" } });
     const change = (kind: "label" | "annotate", pod: string, text: string) =>
       cluster.kubectl([kind, "pod", pod, "-n", ns, "--overwrite", text]);
-    expect(await refusal(change("label", "worker", "fenceline.dev/inject-"))).toContain(
+    expect(await expectRejection(change("label", "worker", "fenceline.dev/inject-"))).toContain(
       "of a pod is immutable",
     );
-    expect(await refusal(change("label", "worker", "fenceline.dev/inject=false"))).toContain(
+    expect(await expectRejection(change("label", "worker", "fenceline.dev/inject=false"))).toContain(
       "of a pod is immutable",
     );
-    expect(await refusal(change("label", "plain", "fenceline.dev/inject=true"))).toContain(
+    expect(await expectRejection(change("label", "plain", "fenceline.dev/inject=true"))).toContain(
       "of a pod is immutable",
     );
-    expect(await refusal(change("label", "worker", "fenceline.dev/task=import"))).toContain(
+    expect(await expectRejection(change("label", "worker", "fenceline.dev/task=import"))).toContain(
       "of a pod is immutable",
     );
     for (const text of [
@@ -104,9 +104,11 @@ describe("an opted-in pod", () => {
       "fenceline.dev/on-loss=Report",
       "fenceline.dev/resources-",
     ])
-      expect(await refusal(change("annotate", "worker", text))).toContain("of a pod are immutable");
+      expect(await expectRejection(change("annotate", "worker", text))).toContain("of a pod are immutable");
     const image = (text: string) => cluster.kubectl(["set", "image", "pod/worker", "-n", ns, text]);
-    expect(await refusal(image("*=app:2"))).toContain("the container fenceline-agent must keep an image of");
+    expect(await expectRejection(image("*=app:2"))).toContain(
+      "the container fenceline-agent must keep an image of",
+    );
     await image("app=app:2");
     await image(`fenceline-agent=${imageRepository}:2.0.0`);
     await change("label", "worker", "mine=1");
@@ -151,11 +153,11 @@ const template = (
 };
 
 /** Pod template annotations (without prefix), extra spec fields, and the inject label (null to omit it). */
-type Asked = [Record<string, string>?, Spec?, (string | null)?];
+type TemplateOptions = [Record<string, string>?, Spec?, (string | null)?];
 
 const selector = { matchLabels: { app: "w" } };
 /** Builders for each workload kind, with defaults that cause no warnings. */
-const kinds: Record<string, (pod: Asked, own?: Spec) => object> = {
+const kinds: Record<string, (pod: TemplateOptions, own?: Spec) => object> = {
   Job: (pod, own) => ({
     apiVersion: "batch/v1",
     kind: "Job",
@@ -182,20 +184,20 @@ const kinds: Record<string, (pod: Asked, own?: Spec) => object> = {
 };
 
 /** Returns the admission warnings, or an empty string. */
-const warned = async (
+const getWarnings = async (
   kind: string,
-  pod: Asked = [],
+  pod: TemplateOptions = [],
   own: Spec = {},
   as: string[] = [],
   metadata: object = {},
 ) => {
   const object = { ...kinds[kind]?.(pod, own), metadata: { name: "w", ...metadata } };
   const args = ["create", "-n", ns, "-f", "-", "--dry-run=server", "--warnings-as-errors", ...as];
-  const said = await kubectlWith(cluster, args, object).then(
+  const warnings = await kubectlWith(cluster, args, object).then(
     () => "",
     (error: unknown) => String((error as { stderr?: string }).stderr),
   );
-  return said;
+  return warnings;
 };
 
 const probed = {
@@ -211,33 +213,37 @@ const held = { name: "app", image: "app:1", command: ["run"] };
 
 describe("admission warnings for workloads", () => {
   test.each(Object.keys(kinds))("%s: does not warn about a valid workload", async (kind) => {
-    expect(await warned(kind)).toBe("");
+    expect(await getWarnings(kind)).toBe("");
   });
 
   test.each(Object.keys(kinds))(
     "%s: warns about invalid pod settings and probes that cannot be forwarded",
     async (kind) => {
-      expect(await warned(kind, [{ resources: "" }])).toContain("name the resources in the annotation");
-      expect(await warned(kind, [own("on-los")])).toContain("check its spelling");
-      expect(await warned(kind, [{}, {}, "yes"])).toContain('must be "true" or "false"');
-      expect(await warned(kind, [own("on-los"), {}, "false"])).toBe("");
-      expect(await warned(kind, [{}, probed])).toContain("a livenessProbe that the agent cannot forward");
+      expect(await getWarnings(kind, [{ resources: "" }])).toContain("name the resources in the annotation");
+      expect(await getWarnings(kind, [own("on-los")])).toContain("check its spelling");
+      expect(await getWarnings(kind, [{}, {}, "yes"])).toContain('must be "true" or "false"');
+      expect(await getWarnings(kind, [own("on-los"), {}, "false"])).toBe("");
+      expect(await getWarnings(kind, [{}, probed])).toContain(
+        "a livenessProbe that the agent cannot forward",
+      );
       const forwarded = [{ ...held, livenessProbe: { httpGet: { port: 80 } } }];
-      expect(await warned(kind, [{}, { containers: forwarded }])).toBe("");
-      expect(await warned(kind, [{ "on-loss": "Report" }, probed])).toBe("");
-      const told = [...probed.containers, { name: "other", image: "app:1" }];
-      expect(await warned(kind, [{ containers: " other ," }, { containers: told }])).toBe("");
+      expect(await getWarnings(kind, [{}, { containers: forwarded }])).toBe("");
+      expect(await getWarnings(kind, [{ "on-loss": "Report" }, probed])).toBe("");
+      const withOtherContainer = [...probed.containers, { name: "other", image: "app:1" }];
+      expect(await getWarnings(kind, [{ containers: " other ," }, { containers: withOtherContainer }])).toBe(
+        "",
+      );
     },
   );
 
   test.each(Object.keys(kinds))("%s: warns about a missing or misplaced inject label", async (kind) => {
     const unguarded = "its pods run without a token";
-    expect(await warned(kind, [{}, {}, null])).toContain(unguarded);
+    expect(await getWarnings(kind, [{}, {}, null])).toContain(unguarded);
     const { spec } = template(kind.endsWith("Job") ? "Never" : "Always");
     const silent = { template: { metadata: { labels: { app: "w" } }, spec } };
     const labels = { "fenceline.dev/inject": "true" };
-    expect(await warned(kind, [], silent, [], { labels })).toContain(unguarded);
-    expect(await warned(kind, [], silent)).toBe("");
+    expect(await getWarnings(kind, [], silent, [], { labels })).toContain(unguarded);
+    expect(await getWarnings(kind, [], silent)).toBe("");
   });
 
   test.each<[Record<string, string>, Spec?]>([
@@ -266,7 +272,7 @@ describe("admission warnings for workloads", () => {
     [{}, { nodeSelector: { "kubernetes.io/os": "windows" } }],
   ])("warns about settings that the webhook rejects: %j %j", async (notes, spec) => {
     expect(inject(optedIn(notes, spec), settings).outcome).toBe("refused");
-    expect(await warned("Job", [notes, spec ?? {}])).toContain("its pods will be rejected");
+    expect(await getWarnings("Job", [notes, spec ?? {}])).toContain("its pods will be rejected");
   });
 
   test("does not warn about settings that the webhook accepts", async () => {
@@ -284,7 +290,7 @@ describe("admission warnings for workloads", () => {
         ],
       };
       expect(inject(optedIn(notes, spec), settings).outcome).toBe("patch");
-      expect(await warned("Job", [notes, spec])).toBe("");
+      expect(await getWarnings("Job", [notes, spec])).toBe("");
     }
   });
 
@@ -300,40 +306,52 @@ describe("admission warnings for workloads", () => {
         };
         return { template: labelled };
       };
-      expect(await warned(kind, [], attempts(), [], { labels: task })).toBe("");
-      expect(await warned(kind, [], attempts({}, {}), [], { labels: task })).toContain("are not attempts of");
-      expect(await warned(kind, [], attempts({ resources: "a,b" }))).toContain("will be rejected: the label");
-      expect(await warned(kind, [], attempts({ wait: "Start" }))).toContain("will be rejected: the label");
-      expect(await warned(kind, [], attempts({}, { "fenceline.dev/task": "Import" }))).toContain("the label");
+      expect(await getWarnings(kind, [], attempts(), [], { labels: task })).toBe("");
+      expect(await getWarnings(kind, [], attempts({}, {}), [], { labels: task })).toContain(
+        "are not attempts of",
+      );
+      expect(await getWarnings(kind, [], attempts({ resources: "a,b" }))).toContain(
+        "will be rejected: the label",
+      );
+      expect(await getWarnings(kind, [], attempts({ wait: "Start" }))).toContain(
+        "will be rejected: the label",
+      );
+      expect(await getWarnings(kind, [], attempts({}, { "fenceline.dev/task": "Import" }))).toContain(
+        "the label",
+      );
     },
   );
 
   test.each(["Job", "CronJob"])("%s: warns about podReplacementPolicy and restartPolicy", async (kind) => {
-    expect(await warned(kind, [], { podReplacementPolicy: "TerminatingOrFailed" })).toContain(
+    expect(await getWarnings(kind, [], { podReplacementPolicy: "TerminatingOrFailed" })).toContain(
       "set podReplacementPolicy to Failed",
     );
-    expect(await warned(kind, [{}, { restartPolicy: "OnFailure" }])).toContain("set restartPolicy to Never");
+    expect(await getWarnings(kind, [{}, { restartPolicy: "OnFailure" }])).toContain(
+      "set restartPolicy to Never",
+    );
   });
 
   test("Deployment: warns about a rollout that would deadlock", async () => {
     const deadlock = "its rollout will deadlock";
-    expect(await warned("Deployment", [], { strategy: undefined })).toContain(deadlock);
-    expect(await warned("Deployment", [], rolling("25%"))).toContain(deadlock);
-    expect(await warned("Deployment", [], rolling(0))).toBe("");
-    expect(await warned("Deployment", [], rolling("0%"))).toBe("");
-    expect(await warned("Deployment", [{ wait: "Start" }], rolling(1))).toBe("");
+    expect(await getWarnings("Deployment", [], { strategy: undefined })).toContain(deadlock);
+    expect(await getWarnings("Deployment", [], rolling("25%"))).toContain(deadlock);
+    expect(await getWarnings("Deployment", [], rolling(0))).toBe("");
+    expect(await getWarnings("Deployment", [], rolling("0%"))).toBe("");
+    expect(await getWarnings("Deployment", [{ wait: "Start" }], rolling(1))).toBe("");
   });
 
   test.each(["Deployment", "StatefulSet"])(
     "%s: warns about replicas that would never become ready",
     async (kind) => {
-      expect(await warned(kind, [], { replicas: 2 })).toContain("only one replica can hold the resource");
-      expect(await warned(kind, [{ wait: "Start" }], { replicas: 2 })).toBe("");
+      expect(await getWarnings(kind, [], { replicas: 2 })).toContain(
+        "only one replica can hold the resource",
+      );
+      expect(await getWarnings(kind, [{ wait: "Start" }], { replicas: 2 })).toBe("");
     },
   );
 
   test("does not warn built-in controllers", async () => {
     const as = ["--as=system:serviceaccount:kube-system:cronjob-controller", "--as-group=system:masters"];
-    expect(await warned("Job", [{ resources: "" }], {}, as)).toBe("");
+    expect(await getWarnings("Job", [{ resources: "" }], {}, as)).toBe("");
   });
 });

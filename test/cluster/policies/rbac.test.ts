@@ -4,7 +4,7 @@ import { parseAllDocuments } from "yaml";
 import { systemAccount, systemNamespace } from "../../../src/api/names.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { crds, install, rbac } from "../crds/support.ts";
-import { bound } from "./support.ts";
+import { bindDefaultRole } from "./support.ts";
 
 const cluster = sharedCluster();
 let ns: string;
@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 
 /** Returns `yes` or `no`. kubectl exits with code 1 for `no`. */
-const may = (as: readonly string[], verb: string, ...what: string[]): Promise<string> =>
+const canI = (as: readonly string[], verb: string, ...what: string[]): Promise<string> =>
   cluster.kubectl(["auth", "can-i", verb, ...what, ...as]).then(
     (out) => out.trim(),
     () => "no",
@@ -27,19 +27,19 @@ describe("permissions aggregated into the default roles", () => {
     ["edit", { get: "yes", watch: "yes", create: "yes", acquire: "yes", force: "no", reconcile: "no" }],
     ["admin", { get: "yes", watch: "yes", create: "yes", acquire: "yes", force: "yes", reconcile: "yes" }],
   ])("%s", async (role, expected) => {
-    const as = await bound(cluster, ns, role);
-    const rights = async () =>
+    const as = await bindDefaultRole(cluster, ns, role);
+    const checkPermissions = async () =>
       Object.fromEntries(
         await Promise.all(
           Object.keys(expected).map(async (verb) => [
             verb,
-            await may(as, verb, "fencedresources.fenceline.dev/orders", "-n", ns),
+            await canI(as, verb, "fencedresources.fenceline.dev/orders", "-n", ns),
           ]),
         ),
       );
     // ClusterRole aggregation is asynchronous.
-    await expect.poll(rights, { timeout: 20_000 }).toEqual(expected);
-    expect(await may(as, "update", "fencedresources.fenceline.dev", "--subresource=status", "-n", ns)).toBe(
+    await expect.poll(checkPermissions, { timeout: 20_000 }).toEqual(expected);
+    expect(await canI(as, "update", "fencedresources.fenceline.dev", "--subresource=status", "-n", ns)).toBe(
       "no",
     );
   });
@@ -47,10 +47,10 @@ describe("permissions aggregated into the default roles", () => {
 
 test("the controller's service account has only the permissions it needs", async () => {
   const as = [`--as=system:serviceaccount:${systemNamespace}:${systemAccount}`];
-  const rights = async (questions: string[][]) =>
+  const checkPermissions = async (requests: string[][]) =>
     Promise.all(
-      questions.map(
-        async ([verb = "", ...what]) => `${verb} ${what.join(" ")}: ${await may(as, verb, ...what)}`,
+      requests.map(
+        async ([verb = "", ...what]) => `${verb} ${what.join(" ")}: ${await canI(as, verb, ...what)}`,
       ),
     );
   const needed = [
@@ -87,8 +87,10 @@ test("the controller's service account has only the permissions it needs", async
     ["impersonate", "users"],
     ["create", "serviceaccounts", "--subresource=token", "-n", ns],
   ];
-  expect(await rights(needed)).toEqual(needed.map(([verb, ...what]) => `${verb} ${what.join(" ")}: yes`));
-  expect(await rights(not)).toEqual(not.map(([verb, ...what]) => `${verb} ${what.join(" ")}: no`));
+  expect(await checkPermissions(needed)).toEqual(
+    needed.map(([verb, ...what]) => `${verb} ${what.join(" ")}: yes`),
+  );
+  expect(await checkPermissions(not)).toEqual(not.map(([verb, ...what]) => `${verb} ${what.join(" ")}: no`));
 });
 
 test("no RBAC rule contains a wildcard", async () => {

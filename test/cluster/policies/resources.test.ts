@@ -1,12 +1,12 @@
 import { beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { kubectlWith, refusal, resource } from "../crds/support.ts";
-import { bound, enforced, person } from "./support.ts";
+import { kubectlWith, expectRejection, resource } from "../crds/support.ts";
+import { bindDefaultRole, installAndEnforcePolicies, createUser } from "./support.ts";
 
 const cluster = sharedCluster();
 let ns: string;
 let name: string;
-let made = 0;
+let counter = 0;
 /** Can edit FencedResources, but has neither `force` nor access to Secrets. */
 let bob: string[];
 /** Like bob, and may get the two Secrets by name. */
@@ -19,20 +19,20 @@ const kinds = {
 };
 
 beforeAll(async () => {
-  await enforced(cluster);
+  await installAndEnforcePolicies(cluster);
   ns = await cluster.namespace("shop");
-  bob = await person(cluster, ns, "bob", [kinds]);
+  bob = await createUser(cluster, ns, "bob", [kinds]);
   const secrets = {
     apiGroups: [""],
     resources: ["secrets"],
     resourceNames: ["orders-db", "orders-db-admin"],
     verbs: ["get"],
   };
-  carol = await person(cluster, ns, "carol", [kinds, secrets]);
+  carol = await createUser(cluster, ns, "carol", [kinds, secrets]);
 });
 beforeEach(() => {
-  made += 1;
-  name = `orders-${made}`;
+  counter += 1;
+  name = `orders-${counter}`;
 });
 
 const create = (spec: object, as: readonly string[]) =>
@@ -50,27 +50,33 @@ const unreadable = (secret: string, field: string) =>
 
 describe("referencing a Secret requires permission to get it", () => {
   test("checks the permission on create", async () => {
-    expect(await refusal(create({ boundary: guarded }, bob))).toContain(unreadable("orders-db", "secretRef"));
+    expect(await expectRejection(create({ boundary: guarded }, bob))).toContain(
+      unreadable("orders-db", "secretRef"),
+    );
     await create({ boundary: guarded }, carol);
   });
 
   test("checks the permission when a reference is added", async () => {
     await create({}, bob);
-    expect(await refusal(patch({ boundary: guarded }, bob))).toContain(unreadable("orders-db", "secretRef"));
+    expect(await expectRejection(patch({ boundary: guarded }, bob))).toContain(
+      unreadable("orders-db", "secretRef"),
+    );
     await patch({ boundary: guarded }, carol);
   });
 
   test("checks the permission when the boundary settings change", async () => {
     await create({ boundary: guarded }, carol);
     const tables = { boundary: { postgresql: { tables: [{ name: "salaries" }] } } };
-    expect(await refusal(patch(tables, bob))).toContain(unreadable("orders-db", "secretRef"));
+    expect(await expectRejection(patch(tables, bob))).toContain(unreadable("orders-db", "secretRef"));
     await patch(tables, carol);
   });
 
   test("checks the permission for adminSecretRef", async () => {
     await create({ boundary: guarded }, carol);
     const other = { boundary: { postgresql: { manage: true, adminSecretRef: { name: "somebody-elses" } } } };
-    expect(await refusal(patch(other, carol))).toContain(`may not get the Secret ${ns}/somebody-elses`);
+    expect(await expectRejection(patch(other, carol))).toContain(
+      `may not get the Secret ${ns}/somebody-elses`,
+    );
     await patch(
       { boundary: { postgresql: { manage: true, adminSecretRef: { name: "orders-db-admin" } } } },
       carol,
@@ -97,22 +103,22 @@ describe("a large jump of the floor needs the verb force", () => {
   const jump = 2n ** 32n;
 
   test("checks the floor on create", async () => {
-    expect(await refusal(create(floor(jump + 1n), bob))).toContain(tooHigh(jump + 1n));
+    expect(await expectRejection(create(floor(jump + 1n), bob))).toContain(tooHigh(jump + 1n));
     await create(floor(jump), bob);
   });
 
   test("checks the increase on update", async () => {
     await create(floor(7n), bob);
-    expect(await refusal(patch(floor(jump + 8n), bob))).toContain(tooHigh(jump + 8n));
+    expect(await expectRejection(patch(floor(jump + 8n), bob))).toContain(tooHigh(jump + 8n));
     await patch(floor(jump + 7n), bob);
   });
 
   test("also requires a confirmation above half of the token range", async () => {
     const last = 2n ** 63n - 1n;
-    expect(await refusal(create(floor(last), bob))).toContain(tooHigh(last));
-    const admin = await bound(cluster, ns, "admin");
+    expect(await expectRejection(create(floor(last), bob))).toContain(tooHigh(last));
+    const admin = await bindDefaultRole(cluster, ns, "admin");
     const confirmation = `fenceline.dev/confirm-floor=${last}`;
-    expect(await refusal(create(floor(last), admin))).toContain(confirmation);
+    expect(await expectRejection(create(floor(last), admin))).toContain(confirmation);
     await create(floor(2n ** 62n), admin);
     await cluster.kubectl(["annotate", "fr", name, "-n", ns, confirmation]);
     await patch(floor(last), admin);
@@ -132,7 +138,7 @@ test("allows deleting FencedResources as a collection", async () => {
 
 /** Lists Fenceline's admission policies. */
 const find = async () => {
-  const list: { items: Found[] } = JSON.parse(
+  const list: { items: PolicyObject[] } = JSON.parse(
     await cluster.kubectl([
       "get",
       "validatingadmissionpolicies",
@@ -153,10 +159,10 @@ test("no policy expression has type-checking warnings", async () => {
     .toEqual([]);
   const found = await find();
   expect(found.length).toBeGreaterThanOrEqual(7);
-  const doubts = found.flatMap(({ status }) => status?.typeChecking?.expressionWarnings ?? []);
-  expect(doubts).toEqual([]);
+  const warnings = found.flatMap(({ status }) => status?.typeChecking?.expressionWarnings ?? []);
+  expect(warnings).toEqual([]);
 });
 
-interface Found {
+interface PolicyObject {
   status?: { observedGeneration?: number; typeChecking?: { expressionWarnings?: object[] } };
 }

@@ -2,20 +2,26 @@ import { randomBytes } from "node:crypto";
 import { beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { confirmDelete, sequenceName } from "../../../src/api/names.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
-import { kubectlWith, patchStatus, refusal, resource as fencedResource, us } from "../crds/support.ts";
-import { enforced, lease, sequence, untilMay } from "./support.ts";
+import {
+  kubectlWith,
+  patchStatus,
+  expectRejection,
+  resource as fencedResource,
+  asFenceline,
+} from "../crds/support.ts";
+import { installAndEnforcePolicies, lease, sequence, waitForPermission } from "./support.ts";
 
 const cluster = sharedCluster();
 let resource: `${string}/${string}`;
 let name: string;
 
-beforeAll(() => enforced(cluster));
+beforeAll(() => installAndEnforcePolicies(cluster));
 beforeEach(() => {
   resource = `shop/orders-${randomBytes(4).toString("hex")}`;
   name = sequenceName(resource);
 });
 
-const create = (as: readonly string[] = us) =>
+const create = (as: readonly string[] = asFenceline) =>
   kubectlWith(cluster, ["create", "-f", "-", ...as], sequence(resource));
 const uid = () => cluster.kubectl(["get", "fs", name, "--output=jsonpath={.metadata.uid}"]);
 const remove = (as: readonly string[] = []) => cluster.kubectl(["delete", "fs", name, ...as]);
@@ -23,18 +29,18 @@ const confirm = (as: readonly string[] = []) =>
   cluster.kubectl(["annotate", "fs", name, `${confirmDelete}=${resource}`, ...as]);
 
 /** Creates a user with full access to FencedSequences but without the `force` verb on FencedResources. */
-const keeper = async (): Promise<string[]> => {
+const createSequenceAdmin = async (): Promise<string[]> => {
   const user = `keeper-${randomBytes(4).toString("hex")}`;
   const kinds = "fencedsequences.fenceline.dev,fencedsequences.fenceline.dev/status";
   await cluster.kubectl(["create", "clusterrole", user, "--verb=*", `--resource=${kinds}`]);
   await cluster.kubectl(["create", "clusterrolebinding", user, `--clusterrole=${user}`, `--user=${user}`]);
   const as = [`--as=${user}`];
-  await untilMay(cluster, as, "update", "fencedsequences.fenceline.dev", "--subresource=status");
+  await waitForPermission(cluster, as, "update", "fencedsequences.fenceline.dev", "--subresource=status");
   return as;
 };
 
 test("only Fenceline may create a FencedSequence", async () => {
-  expect(await refusal(create([]))).toContain(
+  expect(await expectRejection(create([]))).toContain(
     "sequences are created only by Fenceline: create a FencedResource instead",
   );
   await create();
@@ -44,32 +50,32 @@ describe("deleting a FencedSequence", () => {
   test("requires the confirmation printed in the error, even for Fenceline", async () => {
     await create();
     const command = `kubectl annotate fencedsequence ${name} ${confirmDelete}=${resource}`;
-    for (const as of [[], us])
-      expect(await refusal(remove(as))).toContain(
+    for (const as of [[], asFenceline])
+      expect(await expectRejection(remove(as))).toContain(
         `tokens of ${resource} may be reissued without this sequence. To confirm: ${command}`,
       );
     await cluster.kubectl(command.split(" ").slice(1));
     await remove();
-    expect(await refusal(uid())).toContain("NotFound");
+    expect(await expectRejection(uid())).toContain("NotFound");
   });
 
   test("is denied with the confirmation for another resource", async () => {
     await create();
     await cluster.kubectl(["annotate", "fs", name, `${confirmDelete}=shop/other`]);
-    expect(await refusal(remove())).toContain("may be reissued without this sequence");
+    expect(await expectRejection(remove())).toContain("may be reissued without this sequence");
   });
 
   test("is allowed for Fenceline after it adds the confirmation", async () => {
     await create();
-    await confirm(us);
-    expect(await remove(us)).toContain("deleted");
+    await confirm(asFenceline);
+    expect(await remove(asFenceline)).toContain("deleted");
   });
 
   test("requires the force verb", async () => {
     await create();
     await confirm();
-    const as = await keeper();
-    expect(await refusal(remove(as))).toContain(
+    const as = await createSequenceAdmin();
+    expect(await expectRejection(remove(as))).toContain(
       `may not delete the sequence of ${resource}: it needs the verb force on this FencedResource`,
     );
   });
@@ -78,8 +84,8 @@ describe("deleting a FencedSequence", () => {
     await create();
     await cluster.kubectl(["label", "fs", name, `test=${name.slice(0, 40)}`]);
     const path = `/apis/fenceline.dev/v1alpha1/fencedsequences?labelSelector=test%3D${name.slice(0, 40)}`;
-    for (const as of [[], us])
-      expect(await refusal(cluster.kubectl(["delete", "--raw", path, ...as]))).toContain(
+    for (const as of [[], asFenceline])
+      expect(await expectRejection(cluster.kubectl(["delete", "--raw", path, ...as]))).toContain(
         "may be reissued without this sequence",
       );
     expect(await uid()).not.toBe("");
@@ -91,7 +97,7 @@ describe("deleting a FencedSequence", () => {
     const owned = JSON.stringify({ metadata: { ownerReferences: [owner] } });
     await cluster.kubectl(["patch", "fs", name, "--type=merge", "-p", owned]);
     const collector = ["--as=system:serviceaccount:kube-system:generic-garbage-collector"];
-    expect(await refusal(remove(collector))).toContain("may not delete the sequence of");
+    expect(await expectRejection(remove(collector))).toContain("may not delete the sequence of");
   });
 });
 
@@ -106,9 +112,9 @@ describe("CRD deletion", () => {
     ["fencedtasks.fenceline.dev", "with its result and checkpoint"],
   ])("%s is deleted only when confirmed, by name or as part of a collection", async (kind, risk) => {
     const message = `${risk}. To confirm: kubectl annotate crd ${kind} ${confirmDelete}=${kind}`;
-    expect(await refusal(cluster.kubectl(["delete", "crd", kind, ...dryRun]))).toContain(message);
+    expect(await expectRejection(cluster.kubectl(["delete", "crd", kind, ...dryRun]))).toContain(message);
     expect(
-      await refusal(
+      await expectRejection(
         cluster.kubectl(["delete", "--raw", `${everyDefinition}&fieldSelector=metadata.name%3D${kind}`]),
       ),
     ).toContain(message);
@@ -148,8 +154,10 @@ describe("status", () => {
   const message = "status is written only by Fenceline: change spec instead";
   test("only Fenceline may write the status of a FencedSequence", async () => {
     await create();
-    for (const as of [[], await keeper()])
-      expect(await refusal(patchStatus(cluster, ["fs", name], await status(), as))).toContain(message);
+    for (const as of [[], await createSequenceAdmin()])
+      expect(await expectRejection(patchStatus(cluster, ["fs", name], await status(), as))).toContain(
+        message,
+      );
     await patchStatus(cluster, ["fs", name], await status());
   });
 
@@ -157,14 +165,18 @@ describe("status", () => {
     const ns = await cluster.namespace("shop");
     await kubectlWith(cluster, ["create", "-f", "-"], fencedResource(ns, "orders"));
     const target = ["fr", "orders", "-n", ns];
-    expect(await refusal(patchStatus(cluster, target, { guarantee: "Fenced" }, []))).toContain(message);
+    expect(await expectRejection(patchStatus(cluster, target, { guarantee: "Fenced" }, []))).toContain(
+      message,
+    );
     await patchStatus(cluster, target, { guarantee: "Fenced" });
   });
 
   test("rejects a sequence status with another object's UID, as in a restored backup", async () => {
     await create();
     expect(
-      await refusal(patchStatus(cluster, ["fs", name], { ...(await status()), uid: crypto.randomUUID() })),
+      await expectRejection(
+        patchStatus(cluster, ["fs", name], { ...(await status()), uid: crypto.randomUUID() }),
+      ),
     ).toContain("status.uid must be the object's own metadata.uid");
   });
 });
@@ -175,8 +187,8 @@ test("deleting a namespace removes its resources and Leases but keeps the sequen
   name = sequenceName(resource);
   await create();
   await kubectlWith(cluster, ["create", "-f", "-"], fencedResource(ns, "orders"));
-  await kubectlWith(cluster, ["create", "-f", "-", ...us], lease(ns, "orders"));
+  await kubectlWith(cluster, ["create", "-f", "-", ...asFenceline], lease(ns, "orders"));
   await cluster.kubectl(["delete", "namespace", ns, "--timeout=60s"]);
-  expect(await refusal(cluster.kubectl(["get", "namespace", ns]))).toContain("NotFound");
+  expect(await expectRejection(cluster.kubectl(["get", "namespace", ns]))).toContain("NotFound");
   expect(await uid()).not.toBe("");
 });

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { expect, vi } from "vitest";
 import { confirmDelete, leaseAnnotations, resourceLabel, sequenceName } from "../../../src/api/names.ts";
 import type { Cluster } from "../../harness/local-cluster/cluster.ts";
-import { crds, install, kubectlWith, policies, rbac, refusal, us } from "../crds/support.ts";
+import { crds, install, kubectlWith, policies, rbac, expectRejection, asFenceline } from "../crds/support.ts";
 
 export interface LeaseBody {
   apiVersion: string;
@@ -42,7 +42,7 @@ export const lease = (
 });
 
 /** Builds the annotations for a token range reserved for the Lease with this UID. */
-export const credit = (
+export const tokenAnnotations = (
   uid: string,
   token: string,
   ceiling = "9223372036854775807",
@@ -53,20 +53,20 @@ export const credit = (
 });
 
 /** Installs the CRDs, RBAC and policies, and waits until the policies are enforced. */
-export const enforced = async (cluster: Cluster): Promise<void> => {
+export const installAndEnforcePolicies = async (cluster: Cluster): Promise<void> => {
   await install(cluster, crds, rbac, policies);
   const probe = lease("default", `probe-${randomBytes(4).toString("hex")}`);
   const stray = lease("default", "stray", { label: null });
   const probes: [object, readonly string[]][] = [
     [probe, []],
-    [stray, us],
+    [stray, asFenceline],
     [sequence("default/probe"), []],
   ];
   for (const [body, as] of probes)
     await vi.waitFor(
       async () => {
         expect(
-          await refusal(kubectlWith(cluster, ["create", "--dry-run=server", "-f", "-", ...as], body)),
+          await expectRejection(kubectlWith(cluster, ["create", "--dry-run=server", "-f", "-", ...as], body)),
         ).toContain("ValidatingAdmissionPolicy");
       },
       { timeout: 20_000, interval: 100 },
@@ -84,7 +84,7 @@ export const sequence = (resource: `${string}/${string}`, confirmed?: string) =>
 });
 
 /** Waits until a permission takes effect. The API server loads roles and bindings asynchronously. */
-export const untilMay = async (
+export const waitForPermission = async (
   cluster: Cluster,
   as: readonly string[],
   ...question: string[]
@@ -96,7 +96,7 @@ export const untilMay = async (
 };
 
 /** Grants a user exactly these permissions in one namespace and returns the kubectl impersonation flags. */
-export const person = async (
+export const createUser = async (
   cluster: Cluster,
   namespace: string,
   name: string,
@@ -118,13 +118,13 @@ export const person = async (
   for (const { apiGroups, resources, resourceNames, verbs } of rules) {
     const what = `${resources[0]}.${apiGroups[0]}`.replace(/\.$/, "");
     const named = resourceNames === undefined ? what : `${what}/${resourceNames[0]}`;
-    await untilMay(cluster, as, verbs[0] ?? "get", named, "-n", namespace);
+    await waitForPermission(cluster, as, verbs[0] ?? "get", named, "-n", namespace);
   }
   return as;
 };
 
 /** Binds a user to a default role in one namespace and returns the kubectl impersonation flags. */
-export const bound = async (
+export const bindDefaultRole = async (
   cluster: Cluster,
   namespace: string,
   role: "view" | "edit" | "admin",
@@ -140,6 +140,6 @@ export const bound = async (
     `--user=${user}`,
   ]);
   const as = [`--as=${user}`];
-  await untilMay(cluster, as, "get", "fencedresources.fenceline.dev", "-n", namespace);
+  await waitForPermission(cluster, as, "get", "fencedresources.fenceline.dev", "-n", namespace);
   return as;
 };

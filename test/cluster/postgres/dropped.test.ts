@@ -46,12 +46,12 @@ describe("a token that was reserved and never granted", { timeout: 150_000 }, ()
         namespace,
         name: "fenceline-orders",
       });
-      const asked = alice.acquire(resource).catch(() => undefined);
+      const pending = alice.acquire(resource).catch(() => undefined);
       await gate.arrived(1);
       const dropped = await reserved();
       expect(dropped).toBeGreaterThan(before);
       await killAll(world.cluster, [dying.controller]);
-      expect(await asked).toBeUndefined();
+      expect(await pending).toBeUndefined();
       await dying.proxy[Symbol.asyncDispose]();
       // killAll also cleared the leader election Lease, which the surviving controller acquires again.
       const granted = await bob.acquire(resource, { waitMs: 20_000 });
@@ -62,8 +62,8 @@ describe("a token that was reserved and never granted", { timeout: 150_000 }, ()
       await expect
         .poll(async () => (await world.status(resource)).tokens?.granted, { timeout: 30_000 })
         .toBe(granted.body["token"]);
-      const told = (await world.events(resource)).filter((line) => line.startsWith("TokenGranted"));
-      expect(told.some((line) => line.includes(`token ${dropped} `))).toBe(false);
+      const grantEvents = (await world.events(resource)).filter((line) => line.startsWith("TokenGranted"));
+      expect(grantEvents.some((line) => line.includes(`token ${dropped} `))).toBe(false);
     },
   );
 });

@@ -4,7 +4,7 @@ import { startTcpProxy } from "../../harness/fault-proxy/tcp.ts";
 import { heldBy } from "../../support/fenceline/caller.ts";
 import { stateOf } from "../../support/postgres/world.ts";
 import { startPrometheus } from "../../support/prometheus.ts";
-import { leading, startWorld, type World } from "./support.ts";
+import { currentController, startWorld, type World } from "./support.ts";
 
 let world: World;
 collectOnFailure(() => world.cluster);
@@ -30,7 +30,7 @@ describe("a resource behind PostgreSQL", () => {
     expect(a).toMatchObject({ status: 200, body: { token: "1", guarantee: "Fenced", advanced: true } });
     expect(await world.write(guarded, "1", "alice")).toBe("00000");
     expect(await world.write(guarded, undefined, "nobody")).toBe("FNC02");
-    const before = await world.metric(leading(world), stale);
+    const before = await world.metric(currentController(world), stale);
     await caller.release(resource, heldBy(a));
     const b = await caller.acquire(resource, { label: "bob", waitMs: 10_000 });
     expect(b).toMatchObject({ status: 200, body: { token: "2", advanced: true } });
@@ -42,8 +42,8 @@ describe("a resource behind PostgreSQL", () => {
     await expect
       .poll(() => world.events(resource), soon)
       .toContainEqual(expect.stringMatching(/^StaleWriteRejected: .*1 write with a stale token/));
-    expect(await world.metric(leading(world), stale)).toBe(before + 1);
-    expect(await world.metric(leading(world), missing)).toBeGreaterThan(0);
+    expect(await world.metric(currentController(world), stale)).toBe(before + 1);
+    expect(await world.metric(currentController(world), missing)).toBeGreaterThan(0);
     const time = expect.stringMatching(/^\d{4}-.*Z$/);
     await expect
       .poll(async () => (await world.status(resource)).boundary, soon)
@@ -103,14 +103,14 @@ describe("a resource behind PostgreSQL", () => {
       await alice.query(`begin isolation level ${level}`);
       await alice.query("select fenceline.enter($1, 1)", [resource]);
       await alice.query(`update ${table} set v = 'alice'`);
-      const before = await world.metric(leading(world), "fenceline_evictions_total");
+      const before = await world.metric(currentController(world), "fenceline_evictions_total");
       await caller.release(resource, heldBy(a));
       const b = await caller.acquire(resource, { waitMs: 10_000 });
       expect(b).toMatchObject({ status: 200, body: { token: "2", advanced: true } });
       expect(await world.write(guarded, "2", "bob")).toBe("00000");
       await expect(alice.query("commit")).rejects.toThrow(/terminat|not queryable|connection/i);
       expect(await world.value(guarded)).toBe("bob");
-      expect(await world.metric(leading(world), "fenceline_evictions_total")).toBe(before + 1);
+      expect(await world.metric(currentController(world), "fenceline_evictions_total")).toBe(before + 1);
     },
   );
 
@@ -148,7 +148,7 @@ describe("a resource behind PostgreSQL", () => {
 
   it("a rise in rejected writes fires a Prometheus alert", async () => {
     await using prometheus = await startPrometheus();
-    await prometheus.read([new URL(leading(world).ops).host]);
+    await prometheus.read([new URL(currentController(world).ops).host]);
     const guarded = await world.guarded();
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);

@@ -17,7 +17,7 @@ const soon = { timeout: 20_000, interval: 200 };
 const stores = ["Status", "PostgreSQL"] as const;
 
 /** Acquires and releases the lease, and returns the token. */
-const turn = async (namespace: string, resource: Resource): Promise<bigint> => {
+const acquireAndRelease = async (namespace: string, resource: Resource): Promise<bigint> => {
   const caller = await world.caller(namespace);
   const answer = await caller.acquire(resource, { waitMs: 20_000 });
   expect(answer).toMatchObject({ status: 200 });
@@ -42,12 +42,12 @@ describe("PostgreSQL token store", { timeout: 150_000 }, () => {
   it("issues increasing tokens across controller and database crashes", async () => {
     const { resource, namespace } = await world.guarded({ tokens: { store: "PostgreSQL", reserve: 2 } });
     const tokens: bigint[] = [];
-    for (let round = 0; round < 3; round += 1) tokens.push(await turn(namespace, resource));
+    for (let round = 0; round < 3; round += 1) tokens.push(await acquireAndRelease(namespace, resource));
     expect(await ceiling(resource)).toBe("4");
     await Promise.all([world.crash(), world.server.restart("immediate")]);
     await world.reconnect();
     await world.ready(resource);
-    for (let round = 0; round < 2; round += 1) tokens.push(await turn(namespace, resource));
+    for (let round = 0; round < 2; round += 1) tokens.push(await acquireAndRelease(namespace, resource));
     expect(tokens).toEqual(tokens.toSorted((a, b) => Number(a - b)));
     expect(new Set(tokens).size).toBe(tokens.length);
     expect(Number(await ceiling(resource))).toBeGreaterThanOrEqual(5);
@@ -56,11 +56,11 @@ describe("PostgreSQL token store", { timeout: 150_000 }, () => {
   it.for(stores)("%s: tokens keep increasing after the resource and its Lease are deleted", async (store) => {
     const guarded = await world.guarded({ tokens: { store, reserve: 4 } });
     const { resource, namespace } = guarded;
-    const last = await turn(namespace, resource);
+    const last = await acquireAndRelease(namespace, resource);
     await removeAll(guarded);
     await world.declare(guarded, { tokens: { store, reserve: 4 } });
     await world.ready(resource);
-    const next = await turn(namespace, resource);
+    const next = await acquireAndRelease(namespace, resource);
     expect(next).toBeGreaterThan(last);
   });
 
@@ -68,22 +68,22 @@ describe("PostgreSQL token store", { timeout: 150_000 }, () => {
     const tokens = { store: "PostgreSQL", reserve: 4 };
     const guarded = await world.guarded({ tokens });
     const { resource, namespace } = guarded;
-    await turn(namespace, resource);
-    const last = await turn(namespace, resource);
+    await acquireAndRelease(namespace, resource);
+    const last = await acquireAndRelease(namespace, resource);
     await removeAll(guarded);
     await world.db.admin.query("delete from fenceline.sequence where resource = $1", [resource]);
     await world.declare(guarded, { tokens });
     await world.ready(resource);
-    expect(await turn(namespace, resource)).toBeGreaterThan(last);
+    expect(await acquireAndRelease(namespace, resource)).toBeGreaterThan(last);
   });
 
   it("raises a rolled-back sequence above the Lease's token before granting", async () => {
     const { resource, namespace } = await world.guarded({ tokens: { store: "PostgreSQL", reserve: 1 } });
-    for (let round = 0; round < 4; round += 1) await turn(namespace, resource);
+    for (let round = 0; round < 4; round += 1) await acquireAndRelease(namespace, resource);
     await world.db.admin.query("update fenceline.sequence set ceiling = base where resource = $1", [
       resource,
     ]);
-    expect(await turn(namespace, resource)).toBeGreaterThan(4n);
+    expect(await acquireAndRelease(namespace, resource)).toBeGreaterThan(4n);
     await expect
       .poll(async () => Number(await ceiling(resource)), { ...soon, timeout: 45_000 })
       .toBeGreaterThan(4);

@@ -32,7 +32,7 @@ export interface Guarded {
 
 const rbac = "rbac.authorization.k8s.io";
 
-export const secretOf = (namespace: string, name: string, url: string) => ({
+export const buildSecret = (namespace: string, name: string, url: string) => ({
   apiVersion: "v1",
   kind: "Secret",
   metadata: { name, namespace },
@@ -40,7 +40,7 @@ export const secretOf = (namespace: string, name: string, url: string) => ({
 });
 
 /** The Role and RoleBinding that let the controller read these Secrets. */
-export const mayRead = (namespace: string, ...names: string[]) => [
+export const secretReaderRbac = (namespace: string, ...names: string[]) => [
   {
     apiVersion: `${rbac}/v1`,
     kind: "Role",
@@ -65,7 +65,11 @@ export interface PostgresSpec {
   tokens?: object;
 }
 
-export const fencedBy = ({ resource, table }: Guarded, spec: PostgresSpec, manage: object = {}) => {
+export const buildFencedResource = (
+  { resource, table }: Guarded,
+  spec: PostgresSpec,
+  manage: object = {},
+) => {
   const [namespace, name] = resource.split("/");
   const [schema = "", relation = ""] = table.split(".");
   const { advance = "OnGrant", mode = "Hold", durationSeconds = 6, tokens } = spec;
@@ -101,11 +105,11 @@ export class World implements AsyncDisposable {
   #folder: AsyncDisposable;
   #callers: Caller[] = [];
 
-  constructor(cluster: Lab, server: PostgresServer, db: FencedDatabase, folder: AsyncDisposable) {
+  constructor(cluster: Lab, server: PostgresServer, db: FencedDatabase, databaseLab: AsyncDisposable) {
     this.cluster = cluster;
     this.server = server;
     this.db = db;
-    this.#folder = folder;
+    this.#folder = databaseLab;
   }
 
   /** Starts another controller that uses this server as its central database. */
@@ -155,9 +159,9 @@ export class World implements AsyncDisposable {
   async declare(guarded: Guarded, spec: PostgresSpec = {}): Promise<void> {
     const { namespace } = guarded;
     await this.cluster.apply(
-      secretOf(namespace, "db", spec.url ?? this.server.url("issuer", this.db.name)),
-      ...mayRead(namespace, "db"),
-      fencedBy(guarded, spec),
+      buildSecret(namespace, "db", spec.url ?? this.server.url("issuer", this.db.name)),
+      ...secretReaderRbac(namespace, "db"),
+      buildFencedResource(guarded, spec),
     );
   }
 
@@ -255,7 +259,7 @@ export class World implements AsyncDisposable {
 }
 
 /** Returns the most recently started controller, which in these tests is the only one. */
-export const leading = ({ controllers }: World): Controller => {
+export const currentController = ({ controllers }: World): Controller => {
   const last = controllers.at(-1);
   if (last === undefined) throw new Error("no controller runs");
   return last;
@@ -264,11 +268,11 @@ export const leading = ({ controllers }: World): Controller => {
 /** Starts the environment with one controller. */
 export const startWorld = async (options: ServerOptions = {}): Promise<World> => {
   const cluster = await startApi();
-  const folder = await makeLab();
-  const server = await startServer(folder, options);
+  const databaseLab = await makeLab();
+  const server = await startServer(databaseLab, options);
   const db = await fencedDatabase(server);
   await install(cluster);
-  const world = new World(cluster, server, db, folder);
+  const world = new World(cluster, server, db, databaseLab);
   await world.startController();
   return world;
 };

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, it } from "vitest";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { heldBy } from "../../support/fenceline/caller.ts";
-import { fencedBy, mayRead, secretOf, startWorld, type World } from "./support.ts";
+import { buildFencedResource, secretReaderRbac, buildSecret, startWorld, type World } from "./support.ts";
 
 let world: World;
 collectOnFailure(() => world.cluster);
@@ -62,10 +62,10 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
     const guarded = await world.table();
     const { resource, namespace, table } = guarded;
     await world.cluster.apply(
-      secretOf(namespace, "db", world.server.url("issuer", world.db.name)),
-      secretOf(namespace, "owner", world.server.url("postgres", world.db.name)),
-      ...mayRead(namespace, "db", "owner"),
-      fencedBy(guarded, {}, { manage: true, adminSecretRef: { name: "owner", key: "url" } }),
+      buildSecret(namespace, "db", world.server.url("issuer", world.db.name)),
+      buildSecret(namespace, "owner", world.server.url("postgres", world.db.name)),
+      ...secretReaderRbac(namespace, "db", "owner"),
+      buildFencedResource(guarded, {}, { manage: true, adminSecretRef: { name: "owner", key: "url" } }),
     );
     await expect.poll(() => world.status(resource), soon).toMatchObject({ guarantee: "Fenced" });
     expect(await world.write(guarded, undefined, "nobody")).toBe("FNC02");
@@ -82,8 +82,8 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
     const { resource, namespace } = guarded;
     await world.guard(guarded);
     await world.cluster.apply(
-      secretOf(namespace, "db", world.server.url("issuer", world.db.name)),
-      fencedBy(guarded, {}),
+      buildSecret(namespace, "db", world.server.url("issuer", world.db.name)),
+      buildFencedResource(guarded, {}),
     );
     await expect
       .poll(() => world.condition(resource, "BoundaryGuarded"), soon)
@@ -96,7 +96,7 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
       });
     const caller = await world.caller(namespace);
     expect(await caller.acquire(resource)).toMatchObject({ status: 503, body: { code: "not_ready" } });
-    await world.cluster.apply(...mayRead(namespace, "db"));
+    await world.cluster.apply(...secretReaderRbac(namespace, "db"));
     await expect.poll(() => world.condition(resource, "BoundaryGuarded"), interval).toMatchObject(fenced);
   });
 
@@ -104,9 +104,9 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
     const guarded = await world.table();
     const { resource, namespace } = guarded;
     await world.cluster.apply(
-      secretOf(namespace, "db", "issuer@db"),
-      ...mayRead(namespace, "db"),
-      fencedBy(guarded, {}),
+      buildSecret(namespace, "db", "issuer@db"),
+      ...secretReaderRbac(namespace, "db"),
+      buildFencedResource(guarded, {}),
     );
     await expect
       .poll(() => world.condition(resource, "BoundaryGuarded"), soon)
@@ -133,7 +133,7 @@ describe.concurrent("the guarantee", { timeout: 150_000 }, () => {
     const before = await hash();
     await caller.renew(resource, heldBy(a));
     await world.cluster.apply(
-      secretOf(namespace, "db", world.server.url("issuer", world.db.name, "another-password")),
+      buildSecret(namespace, "db", world.server.url("issuer", world.db.name, "another-password")),
     );
     await expect.poll(hash, interval).not.toBe(before);
     expect(await caller.renew(resource, heldBy(a))).toMatchObject({ status: 200 });

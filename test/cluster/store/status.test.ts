@@ -4,10 +4,10 @@ import { storeContract } from "../../contract/store.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { asController } from "../controller/account.ts";
 import { connect } from "../machinery/connect.ts";
-import { enforced } from "../policies/support.ts";
+import { installAndEnforcePolicies } from "../policies/support.ts";
 
 const cluster = sharedCluster();
-await enforced(cluster);
+await installAndEnforcePolicies(cluster);
 const account = await asController(cluster);
 const { client: admin, ...person } = await connect(cluster);
 afterAll(() => Promise.all([account[Symbol.asyncDispose](), person[Symbol.asyncDispose]()]));

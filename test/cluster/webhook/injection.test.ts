@@ -3,15 +3,15 @@ import { once } from "node:events";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { bodyMaxBytes } from "../../../src/api/http.ts";
+import { maxApiBodyBytes } from "../../../src/api/http.ts";
 import { imageRepository } from "../../../src/api/injection.ts";
 import { inject } from "../../../src/webhook/inject.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 import { registerWebhook, startWebhook, type Webhook } from "../../support/fenceline/webhook.ts";
 import { optedIn, settings as base, type TestPod } from "../../support/pods.ts";
-import { kubectlWith, refusal } from "../crds/support.ts";
-import { enforced } from "../policies/support.ts";
+import { kubectlWith, expectRejection } from "../crds/support.ts";
+import { installAndEnforcePolicies } from "../policies/support.ts";
 
 const cluster = sharedCluster();
 const settings = { ...base, image: `${imageRepository}:test` };
@@ -21,7 +21,7 @@ let restricted: string;
 const registered: string[] = [];
 
 beforeAll(async () => {
-  await enforced(cluster);
+  await installAndEnforcePolicies(cluster);
   webhook = await startWebhook(settings);
   ns = await cluster.namespace("shop");
   restricted = await cluster.namespace("strict");
@@ -95,7 +95,7 @@ describe("a pod", () => {
     await create(named(optedIn(), "small"));
     const lengths = webhook.lengths.slice(before);
     expect(lengths.length).toBeGreaterThan(0);
-    for (const length of lengths) expect(length).toBeLessThanOrEqual(bodyMaxBytes);
+    for (const length of lengths) expect(length).toBeLessThanOrEqual(maxApiBodyBytes);
   });
 
   test("is admitted under the restricted Pod Security level", async () => {
@@ -120,18 +120,18 @@ describe("a pod", () => {
 
   test("that cannot be injected is rejected with the reason, and the rejection is reported", async () => {
     const hosted = named(optedIn({}, { hostNetwork: true }), "host");
-    const said = await refusal(kubectlWith(cluster, ["create", "-n", ns, "-f", "-"], hosted));
-    expect(said).toContain("fenceline: the pod uses the host's network");
+    const stderr = await expectRejection(kubectlWith(cluster, ["create", "-n", ns, "-f", "-"], hosted));
+    expect(stderr).toContain("fenceline: the pod uses the host's network");
     expect(webhook.refused).toContainEqual(expect.objectContaining({ namespace: ns, resources: ["orders"] }));
   });
 
   test("created by a user returns the injection warnings", async () => {
     const containers = [{ name: "app", image: "app:1", livenessProbe: { exec: { command: ["true"] } } }];
     const pod = named(optedIn({}, { containers }), "warned");
-    const said = await refusal(
+    const stderr = await expectRejection(
       kubectlWith(cluster, ["create", "-n", ns, "-f", "-", "--dry-run=server", "--warnings-as-errors"], pod),
     );
-    expect(said).toContain("the agent cannot forward");
+    expect(stderr).toContain("the agent cannot forward");
   });
 
   test("that does not opt in is left unchanged", async () => {
@@ -188,8 +188,8 @@ describe("other webhooks", () => {
       const parts: Buffer[] = [];
       request.on("data", (part: Buffer) => parts.push(part));
       request.on("end", () => {
-        const { request: asked } = JSON.parse(Buffer.concat(parts).toString());
-        const { initContainers } = asked.object.spec;
+        const { request: admissionRequest } = JSON.parse(Buffer.concat(parts).toString());
+        const { initContainers } = admissionRequest.object.spec;
         const mesh = { name: "istio-proxy", image: "mesh:1" };
         const first = { ...mesh, restartPolicy: "Always" };
         const patch = [
@@ -204,7 +204,7 @@ describe("other webhooks", () => {
           { op: "add", path: "/spec/containers/-", value: { ...mesh, name: "linkerd-proxy" } },
         ];
         const answer = {
-          uid: asked.uid,
+          uid: admissionRequest.uid,
           allowed: true,
           patchType: "JSONPatch",
           patch: Buffer.from(JSON.stringify(patch)).toString("base64"),

@@ -14,7 +14,7 @@ import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { type Controller, install, startController } from "../../support/fenceline/install.ts";
 import { scoped } from "../../support/fenceline/webhook.ts";
 import { optedIn, type TestPod } from "../../support/pods.ts";
-import { refusal, resource } from "../crds/support.ts";
+import { expectRejection, resource } from "../crds/support.ts";
 
 // Dedicated cluster, because RBAC grants access to objects with fixed names.
 let lab: Lab;
@@ -47,16 +47,16 @@ const bundle = async (): Promise<string> => {
   const found = JSON.parse(await lab.kubectl(["get", "secret", secret, "-n", systemNamespace, "-o", "json"]));
   return Buffer.from(found.data["ca.crt"], "base64").toString();
 };
-const inNamespace = async (namespace: string): Promise<string> =>
+const readPublishedBundle = async (namespace: string): Promise<string> =>
   lab
     .kubectl(["get", "cm", "fenceline-ca", "-n", namespace, "-o", String.raw`jsonpath={.data.ca\.crt}`])
     .catch(() => "");
 
 test("publishes the CA bundle to a namespace once it has a FencedResource", async () => {
-  expect(await inNamespace(ns)).toBe("");
+  expect(await readPublishedBundle(ns)).toBe("");
   await lab.apply(resource(ns, "orders"));
-  await expect.poll(() => inNamespace(ns), { timeout: 20_000 }).toContain("BEGIN CERTIFICATE");
-  expect(await inNamespace(bare)).toBe("");
+  await expect.poll(() => readPublishedBundle(ns), { timeout: 20_000 }).toContain("BEGIN CERTIFICATE");
+  expect(await readPublishedBundle(bare)).toBe("");
 });
 
 test("admits at least 1,000 pods without a failure during CA and certificate rotation", async () => {
@@ -69,7 +69,7 @@ test("admits at least 1,000 pods without a failure during CA and certificate rot
     clock: systemClock,
   });
   const client = makeKubeClient(transport);
-  const make = async (): Promise<string | undefined> => {
+  const createPod = async (): Promise<string | undefined> => {
     try {
       const pod = await client.post(`/api/v1/namespaces/${ns}/pods?dryRun=All`, optedIn());
       return (pod as TestPod).spec.initContainers?.[0]?.name;
@@ -78,32 +78,32 @@ test("admits at least 1,000 pods without a failure during CA and certificate rot
       throw error;
     }
   };
-  await expect.poll(make, { timeout: 20_000 }).toBe("fenceline-agent");
+  await expect.poll(createPod, { timeout: 20_000 }).toBe("fenceline-agent");
   // A pod that references a missing resource still needs the CA, so that its agent can start and report the error.
   await client.post(`/api/v1/namespaces/${bare}/pods`, optedIn());
-  await expect.poll(() => inNamespace(bare), { timeout: 20_000 }).toContain("BEGIN CERTIFICATE");
+  await expect.poll(() => readPublishedBundle(bare), { timeout: 20_000 }).toContain("BEGIN CERTIFICATE");
   const [before = ""] = splitBundle(await bundle());
   const seen = new Set<string>();
-  let made = 0;
+  let podCount = 0;
   let trusted = before;
   const results = new Map<string | undefined, number>();
   // Continue through a full rotation (announce, promote, retire), until the initial CA is no longer trusted.
-  while (made < 1_000 || trusted.includes(before)) {
-    const batch = await Promise.all(Array.from({ length: 10 }, make));
+  while (podCount < 1_000 || trusted.includes(before)) {
+    const batch = await Promise.all(Array.from({ length: 10 }, createPod));
     for (const each of batch) results.set(each, (results.get(each) ?? 0) + 1);
-    made += batch.length;
-    if (made % 50 === 0) {
+    podCount += batch.length;
+    if (podCount % 50 === 0) {
       trusted = await bundle();
       for (const each of splitBundle(trusted)) seen.add(each);
     }
   }
   await transport.close();
-  console.log(`${made} pods across ${seen.size} CAs`);
-  expect(Object.fromEntries(results)).toEqual({ "fenceline-agent": made });
+  console.log(`${podCount} pods across ${seen.size} CAs`);
+  expect(Object.fromEntries(results)).toEqual({ "fenceline-agent": podCount });
   expect(seen.size).toBeGreaterThanOrEqual(2);
   // Running pods receive the new bundle through the ConfigMap.
   await expect
-    .poll(async () => splitBundle(await inNamespace(ns)).includes(before), { timeout: 20_000 })
+    .poll(async () => splitBundle(await readPublishedBundle(ns)).includes(before), { timeout: 20_000 })
     .toBe(false);
 }, 120_000);
 
@@ -111,7 +111,7 @@ test("rejects only labelled pods while the webhook is down", async () => {
   await Promise.all(replicas.map((replica) => replica.kill()));
   const create = (pod: object, ...args: string[]) =>
     lab.kubectl(["create", "-n", ns, "-f", "-", "--dry-run=server", ...args], { input: JSON.stringify(pod) });
-  expect(await refusal(create(optedIn()))).toContain(`failed calling webhook "${webhookName}"`);
+  expect(await expectRejection(create(optedIn()))).toContain(`failed calling webhook "${webhookName}"`);
   const plain = { ...optedIn(), metadata: { name: "plain" } };
   await create(plain);
   for (const namespace of [systemNamespace, "kube-system"]) {
@@ -124,7 +124,7 @@ test("rejects only labelled pods while the webhook is down", async () => {
   const patch = JSON.stringify([{ op: "replace", path: "/webhooks/0/failurePolicy", value: "Ignore" }]);
   await lab.kubectl(["patch", "mutatingwebhookconfiguration", webhookName, "--type=json", "-p", patch]);
   await expect
-    .poll(() => refusal(create(optedIn())), { timeout: 20_000 })
+    .poll(() => expectRejection(create(optedIn())), { timeout: 20_000 })
     .toContain("has no agent: the webhook inject.fenceline.dev is missing, is ignored");
   await lab.kubectl(["delete", "validatingadmissionpolicybinding", "pods.fenceline.dev"]);
   await expect

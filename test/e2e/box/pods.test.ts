@@ -67,8 +67,8 @@ test("restricted pods resolve and reach a Service across nodes", async () => {
     "-o",
     "jsonpath={.spec.clusterIP}",
   ]);
-  const look = () => inClient(`nslookup server.${namespace}.svc.cluster.local`);
-  await expect.poll(look, { timeout: 30_000 }).toContain(`Address: ${ip}`);
+  const resolveService = () => inClient(`nslookup server.${namespace}.svc.cluster.local`);
+  await expect.poll(resolveService, { timeout: 30_000 }).toContain(`Address: ${ip}`);
   const fetched = () => inClient(`printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 2 ${ip} 80`);
   await expect.poll(fetched, { timeout: 30_000 }).toContain("hello");
 });

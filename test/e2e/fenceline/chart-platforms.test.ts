@@ -59,23 +59,23 @@ test("doctor detects a firewalled webhook port, and its command switches to port
 });
 
 test("controllers and agents run with a platform-assigned UID and group 0", async () => {
-  const given = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
+  const assigned = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
   // Simulates the security context that OpenShift admission assigns.
-  const give = (securityContext: Partial<Record<keyof typeof given, number | null>>) => {
+  const setSecurityContext = (securityContext: Partial<Record<keyof typeof assigned, number | null>>) => {
     const patch = { spec: { template: { spec: { securityContext } } } };
     return lab.kubectl(["patch", ...deployment, "--patch", JSON.stringify(patch)]);
   };
   await upgrade(lab, "0.1.0", { openshift: true });
   try {
-    await give(given);
+    await setSecurityContext(assigned);
     await roll(lab);
     const shop = await openShop();
-    await shop.job("any-user", { steps: 2, spec: { securityContext: { runAsNonRoot: true, ...given } } });
+    await shop.job("any-user", { steps: 2, spec: { securityContext: { runAsNonRoot: true, ...assigned } } });
     await shop.completes("any-user");
     expect(await shop.turns()).toEqual([{ job: "any-user", token: "1", rows: 2 }]);
     await expect.poll(() => shop.holder(), slowly).toBeUndefined();
   } finally {
-    await give({ runAsUser: null, runAsGroup: null, fsGroup: null });
+    await setSecurityContext({ runAsUser: null, runAsGroup: null, fsGroup: null });
     await upgrade(lab, "0.1.0", { openshift: false });
   }
 });

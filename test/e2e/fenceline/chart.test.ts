@@ -8,7 +8,7 @@ import { chartValues } from "../../../src/manifests/values.ts";
 import { buildTools } from "../../harness/local-cluster/build.ts";
 import { exec } from "../../harness/local-cluster/exec.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
-import { installed } from "../../support/e2e/installation.ts";
+import { ensureInstalled } from "../../support/e2e/installation.ts";
 import { buildImage } from "../../harness/local-cluster/image.ts";
 import { cli } from "../../unit/cli/in-process.ts";
 
@@ -33,7 +33,7 @@ let helm: string;
 
 beforeAll(async () => {
   ({ helm } = await buildTools());
-  await installed(lab);
+  await ensureInstalled(lab);
 });
 
 const objects = (text: string): Rendered[] =>
@@ -45,7 +45,7 @@ const rendered = (...values: string[]) =>
       values.flatMap((value) => ["--set", value]),
     ),
   );
-const rightsOnSecrets = (found: readonly Rendered[]) =>
+const secretPermissions = (found: readonly Rendered[]) =>
   found.flatMap(({ kind, metadata, rules = [] }) =>
     rules
       .filter(({ resources = [] }) => resources.includes("secrets"))
@@ -89,8 +89,8 @@ describe("the chart", () => {
   });
 
   test("grants access only to the TLS Secret and Secrets in secretNamespaces", () => {
-    expect(rightsOnSecrets(rendered())).toEqual(own);
-    const shops = rightsOnSecrets(rendered("secretNamespaces={shop,depot}"));
+    expect(secretPermissions(rendered())).toEqual(own);
+    const shops = secretPermissions(rendered("secretNamespaces={shop,depot}"));
     expect(shops).toHaveLength(4);
     expect(shops).toEqual(
       expect.arrayContaining([
@@ -119,10 +119,10 @@ describe("the chart", () => {
 
   test("watchNamespaces creates Roles and limits the ClusterRole to cluster-scoped resources", () => {
     const found = rendered("watchNamespaces={shop,depot}");
-    const ofCluster = found.filter(
+    const clusterRoles = found.filter(
       ({ kind, metadata }) => kind === "ClusterRole" && metadata.name === "fenceline-controller",
     );
-    expect(ofCluster.flatMap(({ rules = [] }) => rules.flatMap(({ resources }) => resources))).toEqual([
+    expect(clusterRoles.flatMap(({ rules = [] }) => rules.flatMap(({ resources }) => resources))).toEqual([
       "fencedsequences",
       "fencedsequences/status",
       "tokenreviews",
@@ -187,8 +187,8 @@ describe("the chart", () => {
     // A dry run does not create the namespace, so use an existing one.
     const input = text.replaceAll("namespace: shop", "namespace: default");
     const options = ["--server-side", "--force-conflicts", "--dry-run=server"];
-    const said = await lab.kubectl(["apply", ...options, "-f", "-"], { input });
-    expect(said.trim().split("\n")).toHaveLength(objects(text).length);
+    const output = await lab.kubectl(["apply", ...options, "-f", "-"], { input });
+    expect(output.trim().split("\n")).toHaveLength(objects(text).length);
   });
 
   test("the chart's pods satisfy the restricted Pod Security level", async () => {

@@ -6,7 +6,7 @@ import { parse } from "yaml";
 import { toDemoCluster } from "../../../deploy/demo/local-cluster.ts";
 import { runPodDemo } from "../../../deploy/demo/pods.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
-import { installed } from "../../support/e2e/installation.ts";
+import { ensureInstalled } from "../../support/e2e/installation.ts";
 
 /** Examples that mostly overlap with the others run only in the long run. */
 const long = process.env["FENCELINE_LONG"] !== undefined;
@@ -19,7 +19,7 @@ const apply = (name: string) => lab.kubectl(["apply", "-f", path.join(deploy, "e
 const logs = (what: string, container: string) =>
   kubectl("logs", what, "-c", container, "--tail=-1").catch(() => "");
 
-beforeAll(() => installed(lab));
+beforeAll(() => ensureInstalled(lab));
 afterAll(() => kubectl("delete", "namespace", "shop", "--wait=false"));
 
 test("job.yaml runs under a token", async () => {

@@ -6,7 +6,7 @@ import { repository } from "../../harness/local-cluster/image.ts";
 import { boxAddress } from "../../harness/local-cluster/node.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { openGuideShell } from "../../support/e2e/guide-shell.ts";
-import { helm, installed, release, upgrade } from "../../support/e2e/installation.ts";
+import { helm, ensureInstalled, release, upgrade } from "../../support/e2e/installation.ts";
 import { startReachable } from "../../support/e2e/shop.ts";
 import { fencedDatabase } from "../../support/postgres/world.ts";
 import { operatorKubeconfig } from "../../support/fenceline/operator.ts";
@@ -114,7 +114,7 @@ const payWithExec = async (namespace: string) => {
 test("charges once for a duplicate payment and rejects a payment with a stale token", {
   timeout: 360_000,
 }, async () => {
-  await installed(lab);
+  await ensureInstalled(lab);
   await using server = await startReachable(inject("postgres"));
   await using db = await fencedDatabase(server);
   const namespace = await lab.namespace("payments");

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { systemNamespace } from "../../../src/api/names.ts";
 import { wallTime } from "../../../src/core/time.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { belongTogether, issueAuthority, splitBundle } from "../../../src/runtime/tls/x509.ts";
+import { isMatchingPair, issueAuthority, splitBundle } from "../../../src/runtime/tls/x509.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { configure, roll, scale } from "../../support/e2e/installation.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
@@ -26,7 +26,7 @@ beforeAll(async () => {
 afterAll(() => holders?.[0]?.kubectl("delete", "jobs", "--all", "--wait=false"));
 
 /** Asserts that every holder still holds its lease and is writing under its original token. */
-const nobodyLost = async () => {
+const expectNoLeaseLost = async () => {
   const before = await Promise.all(holders.map(async (shop) => (await shop.rows()).length));
   for (const [index, shop] of holders.entries()) {
     await expect.poll(async () => (await shop.states(shop.name)).at(-1), slowly).toBe("held");
@@ -37,7 +37,7 @@ const nobodyLost = async () => {
 };
 
 /** Asserts that a new Job can acquire a resource and complete. */
-const serves = async () => {
+const expectNewJobCompletes = async () => {
   const shop = await openShop();
   await shop.job("another", { steps: 3 });
   await shop.completes("another");
@@ -60,7 +60,7 @@ test("holders keep their leases when the TLS Secret is deleted", async () => {
   const before = await certificates();
   await lab.kubectl(["delete", ...secret]);
   await expect.poll(certificates, slowly).toEqual(before);
-  await nobodyLost();
+  await expectNoLeaseLost();
 });
 
 test("holders keep their leases and tokens through a rolling restart and a CA rotation", async () => {
@@ -68,7 +68,7 @@ test("holders keep their leases and tokens through a rolling restart and a CA ro
   await using short = await configure(lab, ({ certificate }) => {
     certificate.managed.servingSeconds = 400;
   });
-  await nobodyLost();
+  await expectNoLeaseLost();
   const before = await certificates();
   const days = (count: number) => wallTime(systemClock.wall() + BigInt(count) * 86_400_000_000n);
   // Simulate a next CA that was announced two days ago.
@@ -78,17 +78,17 @@ test("holders keep their leases and tokens through a rolling restart and a CA ro
   expect(splitBundle((await certificates())["ca.crt"] ?? "")).toContain(before["authority.crt"]);
   // After this restart, new connections get a certificate signed by the new CA.
   await short.heal();
-  await nobodyLost();
-  await serves();
+  await expectNoLeaseLost();
+  await expectNewJobCompletes();
 });
 
 test("regenerates corrupted serving and CA keys without losing a lease", async () => {
   await change({ "tls.key": "no key at all", "authority.key": "no key at all" });
   await roll(lab);
   const { "tls.crt": cert = "", "tls.key": key = "" } = await certificates();
-  expect(belongTogether({ cert, key })).toBe(true);
-  await nobodyLost();
-  await serves();
+  expect(isMatchingPair({ cert, key })).toBe(true);
+  await expectNoLeaseLost();
+  await expectNewJobCompletes();
 });
 
 /** Reads the number of writes rejected for a missing token from the controllers' metrics. */
@@ -114,7 +114,7 @@ test("with no coordinator, rejects labelled pods but admits other pods and its o
       "--type=json",
       `--patch=${JSON.stringify([{ op: "replace", path: "/webhooks/0/failurePolicy", value }])}`,
     ]);
-  const policyDoes = (action: string) =>
+  const setPolicyAction = (action: string) =>
     lab.kubectl([
       "patch",
       "validatingadmissionpolicybinding",
@@ -136,20 +136,20 @@ test("with no coordinator, rejects labelled pods but admits other pods and its o
     await failurePolicy("Ignore");
     await shop.job("ignored");
     await refusal("has no agent: the webhook inject.fenceline.dev is missing, is ignored");
-    await policyDoes("Audit");
+    await setPolicyAction("Audit");
     await shop.job("unguarded");
     await expect.poll(() => shop.log("unguarded").catch(() => ""), slowly).toContain("FNC02");
     expect(await shop.rows()).toEqual([]);
   } finally {
     await failurePolicy("Fail");
-    await policyDoes("Deny");
+    await setPolicyAction("Deny");
     await scale(lab, 2);
   }
   // The pods without a token keep retrying, and the restarted controller counts their rejections.
   await expect.poll(missingTokens, slowly).toBeGreaterThan(0);
   await shop.kubectl("delete", "jobs", "--all", "--wait=false");
-  await nobodyLost();
-  await serves();
+  await expectNoLeaseLost();
+  await expectNewJobCompletes();
 });
 
 test("an API server outage transfers a shorter lease to a waiter and preserves longer leases", async () => {
@@ -159,12 +159,12 @@ test("an API server outage transfers a shorter lease to a waiter and preserves l
   await shop.job("new", { steps: 5 });
   await expect.poll(() => shop.container("new", "fenceline-agent"), slowly).toMatchObject({ started: false });
   const state = await (await shop.handle("old")).file("worker", `/var/run/fenceline/${shop.name}/state`);
-  await using away = await lab.apiserver.kill();
+  await using outage = await lab.apiserver.kill();
   await expect.poll(() => readFile(state, "utf8"), slowly).toBe("lost");
   // There has been no takeover, so the database still accepts the old token.
   const { length } = await shop.rows();
   await expect.poll(async () => (await shop.rows()).length, slowly).toBeGreaterThan(length);
-  await away.heal();
+  await outage.heal();
   await shop.completes("new");
   await expect.poll(() => shop.phase("old"), slowly).toBe("Failed");
   const turns = await shop.turns();
@@ -173,5 +173,5 @@ test("an API server outage transfers a shorter lease to a waiter and preserves l
     { job: "new", rows: 5 },
   ]);
   expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
-  await nobodyLost();
+  await expectNoLeaseLost();
 });

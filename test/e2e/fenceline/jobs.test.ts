@@ -6,7 +6,7 @@ import { describe, type ExpectStatic, test } from "vitest";
 import type { Fault } from "../../harness/local-cluster/faults.ts";
 import type { PodHandle } from "../../harness/local-cluster/pod.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
-import { causes, crowd, cutFromCoordinator } from "../../support/e2e/slow-holder.ts";
+import { causes, blockEventLoop, cutFromCoordinator } from "../../support/e2e/slow-holder.ts";
 import { repository } from "../../harness/local-cluster/image.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
 import type { Shop } from "../../support/e2e/shop.ts";
@@ -16,7 +16,7 @@ const { openShop, openShops } = sharedInstallation(lab);
 const slowly = { timeout: 120_000, interval: 250 };
 const agent = "fenceline-agent";
 /** A worker that ignores SIGTERM until a write is rejected and its agent reports the loss. */
-const stubborn = { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 120 } };
+const ignoresSigterm = { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 120 } };
 
 describe.concurrent("a Job that holds its resource", () => {
   if (process.env["FENCELINE_LONG"] !== undefined)
@@ -79,7 +79,7 @@ describe.concurrent("a Job that holds its resource", () => {
     const shop = await openShop();
     // 25 s of work (60 s in the long run), against a lease duration of 10 s.
     const steps = process.env["FENCELINE_LONG"] === undefined ? 125 : 300;
-    await shop.job("old", { ...stubborn, steps });
+    await shop.job("old", { ...ignoresSigterm, steps });
     expect(await shop.writes("old")).toBe("1");
     const { metadata } = await shop.pod("old");
     await shop.kubectl("delete", `pod/${metadata.name}`, "--wait=false");
@@ -240,7 +240,7 @@ describe.concurrent("a holder that stalls past its lease and is superseded", () 
     "%s: the loss is reported, writes are rejected and the pod is stopped",
     async (name, { expect }) => {
       const shop = await openShop();
-      await shop.job("old", stubborn);
+      await shop.job("old", ignoresSigterm);
       expect(await shop.writes("old")).toBe("1");
       await using slow = await causes[name]?.(lab, await shop.handle("old"));
       await shop.job("new", { steps: 5 });
@@ -268,10 +268,10 @@ test.concurrent("an agent whose event loop was blocked past the lease reports th
   expect,
 }) => {
   const shop = await openShop();
-  await shop.job("old", stubborn);
+  await shop.job("old", ignoresSigterm);
   expect(await shop.writes("old")).toBe("1");
   const old = await shop.handle("old");
-  await using blocked = await crowd(old, [agent]);
+  await using blocked = await blockEventLoop(old, [agent]);
   const check = old.ask(agent, `http://127.0.0.1:7473/v1/holdings/${shop.name}/check`);
   await shop.job("new", { steps: 3 });
   await shop.completes("new");

@@ -1,7 +1,7 @@
 /** Workloads that were not written for Fenceline, on real kubelets. pod-matrix.test.ts covers every combination. */
 import { beforeAll, describe, test } from "vitest";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
-import { installed } from "../../support/e2e/installation.ts";
+import { ensureInstalled } from "../../support/e2e/installation.ts";
 import {
   logStart,
   openWorkloads,
@@ -13,7 +13,7 @@ import {
 } from "../../support/e2e/workloads.ts";
 
 const lab = sharedNodes();
-beforeAll(() => installed(lab));
+beforeAll(() => ensureInstalled(lab));
 const slowly = { timeout: 150_000, interval: 1000 };
 const agent = "fenceline-agent";
 

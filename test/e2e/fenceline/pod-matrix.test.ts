@@ -1,8 +1,8 @@
 /** Every workload kind with every `wait` and `on-loss` value that admission accepts for it. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type LossAction, lossActions, type Wait, waits } from "../../../src/api/agent-config.ts";
+import { type LossAction, lossActions, type Wait, waitModes } from "../../../src/api/agent-config.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
-import { installed } from "../../support/e2e/installation.ts";
+import { ensureInstalled } from "../../support/e2e/installation.ts";
 import {
   isLongRunning,
   openWorkloads,
@@ -15,12 +15,12 @@ import {
 } from "../../support/e2e/workloads.ts";
 
 const lab = sharedNodes();
-beforeAll(() => installed(lab));
+beforeAll(() => ensureInstalled(lab));
 const slowly = { timeout: 150_000, interval: 1000 };
 const spec = { initContainers: [shell("prepare", "true"), sidecar("proxy", 2)], containers: [probedApp] };
 
 const modes = workloadKinds
-  .flatMap((kind) => waits.map((wait) => ({ kind, wait })))
+  .flatMap((kind) => waitModes.map((wait) => ({ kind, wait })))
   .filter(
     ({ kind, wait }) =>
       !(wait === "Skip" && isLongRunning(kind)) && !(wait === "Start" && kind === "FencedTask"),

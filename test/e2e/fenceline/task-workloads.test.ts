@@ -6,7 +6,7 @@ import type { FencedTask } from "../../../src/api/fenced-task.ts";
 import { apiVersion } from "../../../src/api/names.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { openGuideShell } from "../../support/e2e/guide-shell.ts";
-import { installed } from "../../support/e2e/installation.ts";
+import { ensureInstalled } from "../../support/e2e/installation.ts";
 import { cli } from "../../unit/cli/in-process.ts";
 
 const lab = sharedNodes();
@@ -17,7 +17,7 @@ const fenceline = async (...args: string[]) =>
   (await cli([...args, "-n", namespace, "--kubeconfig", lab.kubeconfig])).stdout;
 
 beforeAll(async () => {
-  await installed(lab);
+  await ensureInstalled(lab);
   namespace = await lab.namespace("tasks");
   await kubectl(
     "create",

@@ -31,7 +31,7 @@ beforeAll(() => new Promise<void>((resolve) => void bank.listen(0, boxAddress, r
 afterAll(() => void bank.close());
 
 /** Environment variable with the bank URL for this shop's task. */
-const bankOf = ({ resource }: Shop) => ({
+const bankEnv = ({ resource }: Shop) => ({
   BANK: `http://${boxAddress}:${(bank.address() as AddressInfo).port}/${resource}`,
 });
 
@@ -67,9 +67,9 @@ const end = async (
 };
 
 /** Starts a task and waits until its first attempt has written a row. */
-const begun = async ({ env, ...pod }: Parameters<Shop["task"]>[2] = {}): Promise<Shop> => {
+const startTask = async ({ env, ...pod }: Parameters<Shop["task"]>[2] = {}): Promise<Shop> => {
   const shop = await openShop(lease);
-  await shop.task("import", steps, { ...pod, env: { ...bankOf(shop), ...env } });
+  await shop.task("import", steps, { ...pod, env: { ...bankEnv(shop), ...env } });
   await shop.writes("import-1");
   return shop;
 };
@@ -81,20 +81,20 @@ test("the guide has a row for each of the seven faults", ({ expect }) => expect(
 
 describe.concurrent("a task has one current attempt and commits each step once", () => {
   test("the worker is killed", async ({ expect, task: { name } }) => {
-    const shop = await begun();
+    const shop = await startTask();
     await (await shop.handle("import-1")).kill("worker");
     expect(await end(expect, shop, name)).toEqual(["import-1 Failed ExitCode", done]);
   });
 
   test("the worker cannot reach the coordinator and keeps running", async ({ expect, task: { name } }) => {
     // The work takes longer than the lease duration.
-    const shop = await begun({ env: { PAUSE_MS: "700" } });
+    const shop = await startTask({ env: { PAUSE_MS: "700" } });
     await using _ = await cutFromCoordinator(lab, await shop.handle("import-1"));
     expect(await end(expect, shop, name)).toEqual([expect.stringMatching(/^import-1 Moved Lease/), done]);
   });
 
   test("the worker briefly cannot reach the database", async ({ expect, task: { name } }) => {
-    const shop = await begun();
+    const shop = await startTask();
     await using cut = await (await shop.handle("import-1")).cut({ to: [boxAddress] });
     await shop.renews(2);
     await cut.heal();
@@ -102,7 +102,7 @@ describe.concurrent("a task has one current attempt and commits each step once",
   });
 
   test("the worker renews after a takeover", async ({ expect, task: { name } }) => {
-    const shop = await begun(report);
+    const shop = await startTask(report);
     await using frozen = await (await shop.handle("import-1")).freeze();
     await shop.writes("import-2");
     await frozen.heal();
@@ -111,14 +111,14 @@ describe.concurrent("a task has one current attempt and commits each step once",
       .poll(() => shop.log("import-1"), slowly)
       .toMatch(/^charge import-1-\S+ stale_fencing_token$/m);
     // The container may write to the database before the API server reports it as running.
-    const said = () => shop.log("import-2").catch(() => "");
-    await expect.poll(said, slowly).toContain("charge all done before");
+    const readLog = () => shop.log("import-2").catch(() => "");
+    await expect.poll(readLog, slowly).toContain("charge all done before");
     expect(await end(expect, shop, name)).toEqual(["import-1 Moved LeaseExpired", done]);
   });
 
   test("two workers start at once", async ({ expect, task: { name } }) => {
     const shop = await openShop(lease);
-    const env = bankOf(shop);
+    const env = bankEnv(shop);
     await Promise.all([
       shop.task("import", steps, { env }),
       shop.job("rival", { task: "import", steps, env }),
@@ -128,7 +128,7 @@ describe.concurrent("a task has one current attempt and commits each step once",
   });
 
   test("the worker reports success after a takeover", async ({ expect, task: { name } }) => {
-    const shop = await begun(report);
+    const shop = await startTask(report);
     const first = await shop.handle("import-1");
     await using frozen = await first.freeze();
     await shop.writes("import-2");
@@ -139,7 +139,7 @@ describe.concurrent("a task has one current attempt and commits each step once",
   });
 
   test("the controller restarts during a takeover", async ({ expect, task: { name } }) => {
-    const shop = await begun();
+    const shop = await startTask();
     await using _ = await (await shop.handle("import-1")).freeze();
     const leader = await lab.kubectl([
       "get",
@@ -178,7 +178,7 @@ const effectsCounted = async (): Promise<number> => {
 test("the metrics have one effect for a task that charged once", async ({ expect }) => {
   const shop = await openShop(lease);
   const before = await effectsCounted();
-  await shop.task("import", 3, { env: bankOf(shop) });
+  await shop.task("import", 3, { env: bankEnv(shop) });
   await expect.poll(effectsCounted, slowly).toBe(before + 1);
   expect(await shop.taskStatus("import")).toMatchObject({ state: "Succeeded", attempts: [{ checks: 1 }] });
 });

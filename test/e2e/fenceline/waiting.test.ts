@@ -16,7 +16,7 @@ interface Event {
 }
 
 /** Returns the events of the Job's pod. */
-const eventsOf = async (shop: Shop, job: string): Promise<Event[]> => {
+const listPodEvents = async (shop: Shop, job: string): Promise<Event[]> => {
   const { metadata } = await shop.pod(job);
   const text = await shop.kubectl("get", "events.events.k8s.io", "-o", "json");
   const { items } = JSON.parse(text) as { items: Event[] };
@@ -39,14 +39,14 @@ describe.concurrent("a waiting pod", () => {
     const why = new RegExp(`${holder} \\(token 1\\) holds the lease since 20`);
     await expect.poll(() => shop.log("second", agent).catch(() => ""), slowly).toMatch(why);
     await expect
-      .poll(async () => notes(await eventsOf(shop, "second"), { reason: "Waiting" }), slowly)
+      .poll(async () => notes(await listPodEvents(shop, "second"), { reason: "Waiting" }), slowly)
       .toEqual([expect.stringMatching(why)]);
     // Wait long enough for several kubelet probes.
     await shop.renews(3);
     expect(await shop.container("second", agent)).toMatchObject({ started: false, restartCount: 0 });
     await shop.kubectl("delete", "job/first", "--wait=false");
     await shop.completes("second");
-    expect(notes(await eventsOf(shop, "second"), { type: "Warning" })).toEqual([]);
+    expect(notes(await listPodEvents(shop, "second"), { type: "Warning" })).toEqual([]);
   });
 
   test("names an unguarded boundary and the fix in its log and an event", async ({ expect }) => {
@@ -66,7 +66,7 @@ describe.concurrent("a waiting pod", () => {
     const why = /\(PostgreSQL, Secret orders-db\) is not ready: .*fenceline guard install/;
     await expect.poll(() => shop.log("worker", agent).catch(() => ""), slowly).toMatch(why);
     await expect
-      .poll(async () => notes(await eventsOf(shop, "worker"), { reason: "Waiting" }).join(), slowly)
+      .poll(async () => notes(await listPodEvents(shop, "worker"), { reason: "Waiting" }).join(), slowly)
       .toMatch(why);
     await shop.kubectl("delete", "job/worker", "--wait=false");
   });

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 
 /** Asserts that the holder writes over twenty more rows under the same token. */
-const goesOn = async (shop: Shop, token: string) => {
+const expectStillWriting = async (shop: Shop, token: string) => {
   const { length } = await shop.rows();
   await expect.poll(async () => (await shop.rows()).length, slowly).toBeGreaterThan(length + 20);
   expect(new Set((await shop.rows()).map((row) => row.token))).toEqual(new Set([token]));
@@ -29,10 +29,10 @@ test("a holder keeps its lease and token through an upgrade and a rollback", asy
   const token = await shop.writes("holder");
   await upgrade(lab, "0.1.1");
   expect(await images()).toContain(":0.1.1");
-  await goesOn(shop, token);
+  await expectStillWriting(shop, token);
   await helm(lab, ["rollback", release, "--wait", "--timeout", "120s"]);
   expect(await images()).toContain(":0.1.0");
-  await goesOn(shop, token);
+  await expectStillWriting(shop, token);
   await shop.kubectl("delete", "job/holder", "--wait=false");
 });
 
@@ -44,7 +44,7 @@ test("uninstall and reinstall preserve resources, sequences, fencing and token o
   // Resources and sequences survive the uninstall, which waits for no finalizer.
   expect(await shop.kubectl("get", `fr/${shop.name}`, "-o=jsonpath={.metadata.name}")).toBe(shop.name);
   expect(await lab.kubectl(["get", "fs", "-o=jsonpath={.items[*].spec.resource}"])).toContain(shop.resource);
-  await goesOn(shop, "1");
+  await expectStillWriting(shop, "1");
   await shop.job("unguarded");
   await expect.poll(() => shop.log("unguarded").catch(() => ""), slowly).toContain("FNC02");
   await shop.kubectl("delete", "job/unguarded");

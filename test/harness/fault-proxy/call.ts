@@ -47,7 +47,7 @@ const plainVerbs: Record<string, Verb> = {
 };
 const objectVerbs: Record<string, Verb> = { POST: "create", PUT: "update", PATCH: "patch" };
 
-const verbOf = (method: string, named: boolean, query: URLSearchParams): Verb => {
+const parseVerb = (method: string, named: boolean, query: URLSearchParams): Verb => {
   if (method === "DELETE") return named ? "delete" : "deletecollection";
   const verb = objectVerbs[method];
   if (verb !== undefined) return verb;
@@ -56,7 +56,7 @@ const verbOf = (method: string, named: boolean, query: URLSearchParams): Verb =>
 };
 
 /** Reads method and path as the API server does (k8s.io/apiserver, RequestInfo). */
-export const targetOf = (method: string, path: string): Target => {
+export const parseTarget = (method: string, path: string): Target => {
   const { pathname, searchParams } = new URL(path, "http://proxy");
   const segments = pathname
     .split("/")
@@ -71,7 +71,7 @@ export const targetOf = (method: string, path: string): Target => {
     parts[0] === "namespaces" && parts.length > 2 && !["status", "finalize"].includes(parts[2] ?? "");
   const [resource = "", name, ...sub] = inNamespace ? parts.slice(2) : parts;
   return {
-    verb: verbOf(method, name !== undefined, searchParams),
+    verb: parseVerb(method, name !== undefined, searchParams),
     resource: [resource, ...sub].join("/"),
     group,
     ...(inNamespace && parts[1] !== undefined && { namespace: parts[1] }),

@@ -43,7 +43,7 @@ import {
 import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
-import { type Call, type Match, targetOf } from "./call.ts";
+import { type Call, type Match, parseTarget } from "./call.ts";
 import { type Certificate, makeCertificate } from "./certificate.ts";
 import { seeded } from "./fault.ts";
 import { type Limits, type Hold, type RequestFault, Rules } from "./rules.ts";
@@ -126,7 +126,7 @@ const endToEnd = (headers: OutgoingHttpHeaders): OutgoingHttpHeaders =>
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
 /** Dummy client certificate. Without any credential, kubectl prompts for a password. */
-const nobody = () => {
+const dummyCredentials = () => {
   const { cert, key } = makeCertificate({ commonName: "client of the fault proxy" });
   return { "client-certificate-data": base64(cert), "client-key-data": base64(key) };
 };
@@ -165,10 +165,10 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
   const { cert, key, ...trust } = options.tls ?? {};
   // Close idle connections well before the server does, because racing its close would look like a fault.
   const pool = { keepAlive: true, timeout: 20_000, noDelay: true };
-  const named = secure
+  const certificateAgent = secure
     ? new https.Agent({ ...pool, ...trust, ...(cert && { cert }), ...(key && { key }) })
     : new http.Agent(pool);
-  const bearing = secure ? new https.Agent({ ...pool, ...trust }) : new http.Agent(pool);
+  const bearerAgent = secure ? new https.Agent({ ...pool, ...trust }) : new http.Agent(pool);
 
   const forward = (call: Call): Promise<Reply> =>
     new Promise((resolve, reject) => {
@@ -177,7 +177,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
         method: call.method,
         path: call.path,
         headers: { ...endToEnd(call.headers), host: target.host },
-        agent: call.headers.authorization === undefined ? named : bearing,
+        agent: call.headers.authorization === undefined ? certificateAgent : bearerAgent,
         ...(reads && { signal: call.gone }),
       });
       outgoing.on("error", reject);
@@ -187,7 +187,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
       outgoing.end(call.body);
     });
 
-  const breakOff = (request: Request, response: Response): void => {
+  const resetConnection = (request: Request, response: Response): void => {
     const port = request.socket.remotePort;
     if ("stream" in response) response.stream.close(constants.NGHTTP2_INTERNAL_ERROR);
     else if (port !== undefined) wire.cut(port);
@@ -202,13 +202,13 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
       });
     const method = request.method ?? "GET";
     const path = request.url ?? "/";
-    const about = targetOf(method, path);
+    const about = parseTarget(method, path);
     const label = `${about.verb} ${about.resource}`;
     counted.set(label, (counted.get(label) ?? 0) + 1);
     const body = await buffer(request);
     const call: Call = { ...about, method, path, headers: { ...request.headers }, body, gone: left.signal };
     const reply = await rules.run(call, () => forward(call));
-    if (reply === "reset") return breakOff(request, response);
+    if (reply === "reset") return resetConnection(request, response);
     begin(response, reply.status, reply.headers);
     for await (const chunk of reply.body) {
       await send(response, chunk, left.signal);
@@ -223,7 +223,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
     handle(request, response).catch(() => {
       // The server or client disconnected. Deliver the partial body without terminating it.
       if (response.headersSent && !("stream" in response)) response.destroy();
-      else breakOff(request, response);
+      else resetConnection(request, response);
     });
   };
 
@@ -257,8 +257,8 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
     server.close();
     for (const session of sessions) session.destroy();
     for (const socket of sockets) socket.destroy();
-    named.destroy();
-    bearing.destroy();
+    certificateAgent.destroy();
+    bearerAgent.destroy();
     if (server.listening || sockets.size > 0) await once(server, "close");
   };
 
@@ -290,7 +290,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
             },
           },
         ],
-        users: [{ name: "proxy", user: token === undefined ? nobody() : { token } }],
+        users: [{ name: "proxy", user: token === undefined ? dummyCredentials() : { token } }],
         contexts: [
           { name: "proxy", context: { cluster: "proxy", user: "proxy", ...(namespace && { namespace }) } },
         ],

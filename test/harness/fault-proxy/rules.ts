@@ -39,7 +39,7 @@ interface Rule {
 }
 
 /** Promises that resolve when a counter reaches a threshold. */
-class Awaited {
+class CounterWaiters {
   readonly #pending = new Set<() => void>();
 
   reaching(count: number, now: () => number): Promise<void> {
@@ -63,7 +63,7 @@ export class Rules {
   readonly #rules = new Set<Rule>();
   readonly #faults = new Faults();
   readonly #random: () => number;
-  readonly #hits = new Awaited();
+  readonly #hits = new CounterWaiters();
 
   constructor(random: () => number) {
     this.#random = random;
@@ -88,24 +88,24 @@ export class Rules {
   }
 
   hold(match: Match, at: "request" | "answer", limits: Limits): Hold {
-    const standing = new Set<() => void>();
-    const arrivals = new Awaited();
+    const heldRequests = new Set<() => void>();
+    const arrivals = new CounterWaiters();
     const release = () => {
-      for (const go of standing) go();
+      for (const go of heldRequests) go();
     };
-    const stand = () =>
+    const waitForRelease = () =>
       new Promise<void>((resolve) => {
         const go = () => {
-          standing.delete(go);
+          heldRequests.delete(go);
           resolve();
         };
-        standing.add(go);
+        heldRequests.add(go);
         arrivals.changed();
       });
     const step: Step = async (_call, forward) => {
-      if (at === "request") await stand();
+      if (at === "request") await waitForRelease();
       const reply = await forward();
-      if (at === "answer") await stand();
+      if (at === "answer") await waitForRelease();
       return reply;
     };
     const fault = this.add(match, step, limits, release);
@@ -117,9 +117,9 @@ export class Rules {
         return fault.hits;
       },
       get waiting() {
-        return standing.size;
+        return heldRequests.size;
       },
-      arrived: (count = 1) => arrivals.reaching(count, () => standing.size),
+      arrived: (count = 1) => arrivals.reaching(count, () => heldRequests.size),
       release,
     };
   }

@@ -20,7 +20,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { type Fault, Faults, seeded } from "./fault.ts";
 
 /** `up`: from client to target. `down`: from target to client. */
-export type Way = "up" | "down" | "both";
+export type Direction = "up" | "down" | "both";
 
 export interface TcpProxyOptions {
   target: { host: string; port: number } | { path: string };
@@ -37,10 +37,10 @@ export interface TcpProxy extends AsyncDisposable {
   accepted(): number;
   /** Resets every open connection at both ends, or only the one that reaches the target from `fromPort`. */
   cut(fromPort?: number): void;
-  halfOpen(way?: Way): Fault;
+  halfOpen(way?: Direction): Fault;
   /** Each byte arrives `ms` later, and up to `jitterMs` more; order is kept. */
-  delay(ms: number, options?: { jitterMs?: number; way?: Way }): Fault;
-  throttle(bytesPerSecond: number, way?: Way): Fault;
+  delay(ms: number, options?: { jitterMs?: number; way?: Direction }): Fault;
+  throttle(bytesPerSecond: number, way?: Direction): Fault;
   /** Closes the listening socket; open connections stay. */
   refuse(): Fault;
   heal(): void;
@@ -208,7 +208,7 @@ export const startTcpProxy = async ({ target, seed = 1 }: TcpProxyOptions): Prom
   };
 
   /** Adds a fault to the given directions until it is healed. */
-  const into = <T extends object>(way: Way, setOf: (lane: Lane) => Set<T>, value: T): Fault => {
+  const into = <T extends object>(way: Direction, setOf: (lane: Lane) => Set<T>, value: T): Fault => {
     const lanes = way === "both" ? [up, down] : [way === "up" ? up : down];
     const apply = (change: (set: Set<T>) => void) => {
       for (const lane of lanes) {

@@ -1,14 +1,20 @@
 /** Runs all invariant checks on a history, per resource. */
 import {
-  deadAfterTheGrant,
-  deadFromTheGrantOn,
-  livingNotFenced,
-  namelessRefused,
-  pastRefused,
+  checkFencedAfterGrant,
+  checkAdvancedBeforeGrant,
+  checkHolderNotFenced,
+  checkTokenRequired,
+  checkStaleRejected,
 } from "./effects.ts";
 import type { HistoryEvent, Violation } from "./history.ts";
 import { linearizable } from "./order.ts";
-import { lossesAskedFor, pastNotRevived, progress, renewedWhileNamed, takenInTime } from "./ownership.ts";
+import {
+  checkReleasesRequested,
+  checkSupersededRejected,
+  progress,
+  checkRenewals,
+  checkExpiry,
+} from "./ownership.ts";
 import { orderedTokens, ownedTokens, uniqueTokens } from "./tokens.ts";
 
 export interface CheckOptions {
@@ -29,16 +35,16 @@ export const checkHistory = (
         ...uniqueTokens(own),
         ...orderedTokens(own),
         ...ownedTokens(own),
-        ...namelessRefused(own),
-        ...pastRefused(own),
-        ...livingNotFenced(own),
-        ...pastNotRevived(own),
-        ...renewedWhileNamed(own),
-        ...lossesAskedFor(own),
-        ...takenInTime(own, fastest),
+        ...checkTokenRequired(own),
+        ...checkStaleRejected(own),
+        ...checkHolderNotFenced(own),
+        ...checkSupersededRejected(own),
+        ...checkRenewals(own),
+        ...checkReleasesRequested(own),
+        ...checkExpiry(own, fastest),
         ...progress(own),
-        ...deadFromTheGrantOn(own),
-        ...deadAfterTheGrant(own),
+        ...checkAdvancedBeforeGrant(own),
+        ...checkFencedAfterGrant(own),
         ...linearizable(own, resource),
       ];
     })

@@ -9,7 +9,7 @@ import {
   ofKind,
   type Violation,
 } from "./history.ts";
-import { nobody } from "../../../src/controller/resource/boundary-plan.ts";
+import { noHolder } from "../../../src/controller/resource/boundary-plan.ts";
 import { named } from "./ownership.ts";
 
 /** A high-water mark update or accepted effect that occurred between `from` and `until`. */
@@ -22,7 +22,7 @@ interface Step {
 }
 
 /** I4: no effect without a token becomes durable. */
-export const namelessRefused = (history: readonly HistoryEvent[]): Violation[] =>
+export const checkTokenRequired = (history: readonly HistoryEvent[]): Violation[] =>
   ofKind(history, "effect").flatMap(({ resource, boundary, token, outcome, start, at = start }) =>
     outcome === "accepted" && token === noToken
       ? [
@@ -40,7 +40,7 @@ export const namelessRefused = (history: readonly HistoryEvent[]): Violation[] =
  * I4: once a boundary has accepted or advanced to a token, no effect with a lower token becomes durable there, even
  * after a restore. An effect with an unknown commit time is a violation only if its entire call came later.
  */
-export const pastRefused = (history: readonly HistoryEvent[]): Violation[] => {
+export const checkStaleRejected = (history: readonly HistoryEvent[]): Violation[] => {
   const steps = history.flatMap((event): Step[] => {
     if (event.kind === "mark" && event.by !== "restore")
       return [{ event, boundary: event.boundary, token: event.token, from: event.at, until: event.at }];
@@ -76,7 +76,7 @@ export const pastRefused = (history: readonly HistoryEvent[]): Violation[] => {
  * I3: a token that has not been granted never fences the current Lease holder. Not checked after an external
  * disruption.
  */
-export const livingNotFenced = (history: readonly HistoryEvent[]): Violation[] => {
+export const checkHolderNotFenced = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
   const marks = ofKind(history, "mark");
   const first = Math.min(...ofKind(history, "disruption").map(({ at }) => at));
@@ -87,7 +87,7 @@ export const livingNotFenced = (history: readonly HistoryEvent[]): Violation[] =
     const { token: mark = 0n, attempt: told } =
       marks.findLast((each) => each.boundary === boundary && each.at < start) ?? {};
     // When binding a boundary, the controller raises its mark for the holder (or none) before updating the Lease.
-    if (told === attempt || told === nobody) return [];
+    if (told === attempt || told === noHolder) return [];
     if (!bound || mark <= token || named(commits, event, start, end) !== "all the while") return [];
     const message = `${boundary} rejected ${attempt} with token ${token} at high-water mark ${mark}, although the Lease names it`;
     return [{ invariant: "I3", resource, message, at: end }];
@@ -99,7 +99,7 @@ export const livingNotFenced = (history: readonly HistoryEvent[]): Violation[] =
  * bound to during the call. The boundary bound at the end of the call must have this token or a newer one, from any
  * source.
  */
-export const deadFromTheGrantOn = (history: readonly HistoryEvent[]): Violation[] => {
+export const checkAdvancedBeforeGrant = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
   const restores = ofKind(history, "disruption").filter(({ what }) => what !== "delete");
   const told = new Map<string, { boundary: string; at: number }[]>();
@@ -118,18 +118,18 @@ export const deadFromTheGrantOn = (history: readonly HistoryEvent[]): Violation[
   return grantsOf(history).flatMap((grant): Violation[] => {
     if (grant.advanced !== true) return [];
     const names = bound(grant.start, grant.end);
-    const heard = (told.get(`${grant.attempt} ${grant.token}`) ?? []).some(
+    const wasAdvanced = (told.get(`${grant.attempt} ${grant.token}`) ?? []).some(
       ({ boundary, at }) => at <= grant.end && (names === undefined || names.has(boundary)),
     );
     const now = commits.findLast(({ at }) => at <= grant.end)?.lease?.boundary;
     const knows = [...told].some(([key, marks]) => {
       const token = BigInt(key.slice(key.lastIndexOf(" ") + 1));
       // An advance to this token without a holder also rejects all older tokens.
-      const same = [grant.attempt, nobody].some((attempt) => key === `${attempt} ${grant.token}`);
+      const same = [grant.attempt, noHolder].some((attempt) => key === `${attempt} ${grant.token}`);
       const enough = token > grant.token || same;
       return enough && marks.some(({ boundary, at }) => boundary === now && at <= grant.end);
     });
-    if (heard && (knows || now === undefined || restores.some(({ at }) => at <= grant.end))) return [];
+    if (wasAdvanced && (knows || now === undefined || restores.some(({ at }) => at <= grant.end))) return [];
     const message = `${grant.attempt} was granted ${grant.token} before its boundary was advanced`;
     return [{ invariant: "I9", resource: grant.resource, message, at: grant.end }];
   });
@@ -142,8 +142,8 @@ const bindings = (commits: readonly CommitEvent[]): { at: number; boundary: stri
   return commits.map(({ at, lease }) => {
     if (lease !== undefined) {
       const { uid, binding = lease.boundary } = lease;
-      const anew = uid === before?.uid && binding !== (before.binding ?? before.boundary);
-      if (anew || boundary === undefined) boundary = lease.boundary ?? boundary;
+      const rebound = uid === before?.uid && binding !== (before.binding ?? before.boundary);
+      if (rebound || boundary === undefined) boundary = lease.boundary ?? boundary;
       before = lease;
     }
     return { at, boundary };
@@ -154,7 +154,7 @@ const bindings = (commits: readonly CommitEvent[]): { at: number; boundary: stri
  * I9: after a grant is reported as `advanced`, no effect with a lower token becomes durable at the boundary that is
  * both bound and named in the spec. This includes boundaries configured after the grant.
  */
-export const deadAfterTheGrant = (history: readonly HistoryEvent[]): Violation[] => {
+export const checkFencedAfterGrant = (history: readonly HistoryEvent[]): Violation[] => {
   const bound = bindings(ofKind(history, "commit"));
   const moves = ofKind(history, "move");
   const grants = grantsOf(history).filter(({ advanced }) => advanced === true);

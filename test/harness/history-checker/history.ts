@@ -120,7 +120,7 @@ export interface WaitEvent {
 }
 
 /** A fault-free interval. Progress is required only during these intervals. */
-export interface CalmEvent {
+export interface FaultFreeEvent {
   kind: "calm";
   resource: string | undefined;
   start: number;
@@ -139,7 +139,7 @@ export type HistoryEvent =
   | MoveEvent
   | DisruptionEvent
   | WaitEvent
-  | CalmEvent;
+  | FaultFreeEvent;
 
 export type Invariant = "I1" | "I2" | "I3" | "I4" | "I5" | "I6" | "I7" | "I8" | "I9" | "expiry" | "order";
 
@@ -172,7 +172,7 @@ export const grantsOf = (history: readonly HistoryEvent[]): Grant[] =>
  * same resourceVersion. An etcd restore reuses resourceVersions, so an in-flight update can pass its precondition
  * against different content.
  */
-export const originsOf = (commits: readonly CommitEvent[], index: number): CommitEvent[] => {
+export const findBaseVersions = (commits: readonly CommitEvent[], index: number): CommitEvent[] => {
   const before = commits[index - 1];
   if (before?.version === undefined) return before === undefined ? [] : [before];
   const { version, lease } = before;

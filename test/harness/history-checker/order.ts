@@ -9,7 +9,7 @@ import {
   endOf,
   type HistoryEvent,
   ofKind,
-  originsOf,
+  findBaseVersions,
   repeatedReleases,
   type Violation,
 } from "./history.ts";
@@ -24,7 +24,7 @@ interface Tenure {
 }
 
 /** A valid transition raises the token, or keeps it without installing a different holder. */
-const goesOn = ({ lease: was }: CommitEvent, { lease }: CommitEvent): boolean =>
+const isValidTransition = ({ lease: was }: CommitEvent, { lease }: CommitEvent): boolean =>
   was?.uid !== lease?.uid ||
   was === undefined ||
   lease === undefined ||
@@ -35,13 +35,17 @@ const goesOn = ({ lease: was }: CommitEvent, { lease }: CommitEvent): boolean =>
 const revivals = (history: readonly HistoryEvent[]): CommitEvent[] => {
   const commits = ofKind(history, "commit");
   return commits.filter((commit, index) => {
-    const [before, ...others] = originsOf(commits, index);
-    return before !== undefined && !goesOn(before, commit) && others.some((origin) => goesOn(origin, commit));
+    const [before, ...others] = findBaseVersions(commits, index);
+    return (
+      before !== undefined &&
+      !isValidTransition(before, commit) &&
+      others.some((origin) => isValidTransition(origin, commit))
+    );
   });
 };
 
 /** Splits the history into intervals at restores and edits, which can reinstate past ownership. */
-const stretches = (history: readonly HistoryEvent[]): [number, number][] => {
+const splitAtRestores = (history: readonly HistoryEvent[]): [number, number][] => {
   const restores = ofKind(history, "disruption").filter(({ what }) => what !== "delete");
   const cuts = [...restores, ...revivals(history)].map(({ at }) => at).toSorted((a, b) => a - b);
   return [...cuts, Number.POSITIVE_INFINITY].map((end, index) => [
@@ -85,7 +89,7 @@ const tenuresIn = (history: readonly HistoryEvent[], [from, to]: [number, number
 /** `history` must cover a single resource. */
 export const linearizable = (history: readonly HistoryEvent[], resource: string): Violation[] => {
   const violations: Violation[] = [];
-  for (const stretch of stretches(history)) {
+  for (const stretch of splitAtRestores(history)) {
     let floor = Number.NEGATIVE_INFINITY;
     for (const { attempt, token, earliest, proofs } of tenuresIn(history, stretch)) {
       const begins = Math.max(floor, earliest);

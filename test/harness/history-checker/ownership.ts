@@ -5,7 +5,7 @@ import {
   grantsOf,
   type HistoryEvent,
   ofKind,
-  originsOf,
+  findBaseVersions,
   repeatedReleases,
   type Violation,
 } from "./history.ts";
@@ -14,7 +14,7 @@ import {
  * No renewal (I5) or release (I6) succeeds if it started after another attempt received a higher token. Not checked
  * across a restore, which reinstates the earlier holder and leaves safety to the boundary.
  */
-export const pastNotRevived = (history: readonly HistoryEvent[]): Violation[] => {
+export const checkSupersededRejected = (history: readonly HistoryEvent[]): Violation[] => {
   const grants = grantsOf(history);
   const restores = ofKind(history, "disruption").filter(({ what }) => what !== "delete");
   const repeated = repeatedReleases(history);
@@ -56,7 +56,7 @@ export const named = (
  * no commit. Conversely, a holder named throughout the call is not rejected; that is not checked after any external
  * disruption.
  */
-export const renewedWhileNamed = (history: readonly HistoryEvent[]): Violation[] => {
+export const checkRenewals = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
   const disruptions = ofKind(history, "disruption");
   const first = Math.min(...disruptions.map(({ at }) => at));
@@ -76,25 +76,25 @@ export const renewedWhileNamed = (history: readonly HistoryEvent[]): Violation[]
 };
 
 /** A call with an unknown outcome may take effect at any later time. */
-const lasted = ({ outcome, end }: { outcome: string; end: number | undefined }): number =>
+const latestEffectTime = ({ outcome, end }: { outcome: string; end: number | undefined }): number =>
   outcome === "unknown" ? Number.POSITIVE_INFINITY : endOf({ end });
 
 /** I6: the holder is cleared only by its own release, a force-release or an external disruption. */
-export const lossesAskedFor = (history: readonly HistoryEvent[]): Violation[] => {
+export const checkReleasesRequested = (history: readonly HistoryEvent[]): Violation[] => {
   const commits = ofKind(history, "commit");
   const disruptions = ofKind(history, "disruption");
   const releases = ofKind(history, "release");
   const forces = ofKind(history, "force");
   return commits.flatMap((commit, index): Violation[] => {
     const { lease, at, resource } = commit;
-    const origins = originsOf(commits, index);
+    const origins = findBaseVersions(commits, index);
     const [before] = origins;
     if (before === undefined || lease === undefined || lease.holder !== undefined) return [];
-    if (disruptions.some((hand) => hand.at >= before.at && hand.at <= at)) return [];
+    if (disruptions.some((disruption) => disruption.at >= before.at && disruption.at <= at)) return [];
     const unasked = ({ lease: was, at: since }: CommitEvent): boolean =>
       was?.holder !== undefined &&
       was.uid === lease.uid &&
-      !forces.some((force) => force.start <= at && lasted(force) >= since) &&
+      !forces.some((force) => force.start <= at && latestEffectTime(force) >= since) &&
       !releases.some(
         ({ attempt, token, start }) => attempt === was.holder && token === was.token && start <= at,
       );
@@ -105,7 +105,7 @@ export const lossesAskedFor = (history: readonly HistoryEvent[]): Violation[] =>
 };
 
 /** For each commit, the time since which the holder record has been unchanged. */
-const standing = (commits: readonly CommitEvent[]): ReadonlyMap<CommitEvent, number> => {
+const unchangedSince = (commits: readonly CommitEvent[]): ReadonlyMap<CommitEvent, number> => {
   let since = Number.NEGATIVE_INFINITY;
   return new Map(
     commits.map((commit, index) => {
@@ -119,30 +119,30 @@ const standing = (commits: readonly CommitEvent[]): ReadonlyMap<CommitEvent, num
   );
 };
 
-const termMs = ({ lease }: CommitEvent): number => (lease?.durationSeconds ?? 0) * 1000;
+const leaseDurationMs = ({ lease }: CommitEvent): number => (lease?.durationSeconds ?? 0) * 1000;
 
 /**
  * A held Lease is taken over only after it was unchanged for the lease duration, measured on a clock at most `fastest`
  * times as fast as the history's.
  */
-export const takenInTime = (history: readonly HistoryEvent[], fastest: number): Violation[] => {
+export const checkExpiry = (history: readonly HistoryEvent[], fastest: number): Violation[] => {
   const commits = ofKind(history, "commit");
   const disruptions = ofKind(history, "disruption");
-  const since = standing(commits);
+  const since = unchangedSince(commits);
   return commits.flatMap((commit, index): Violation[] => {
     const { lease, at, resource } = commit;
-    const origins = originsOf(commits, index);
+    const origins = findBaseVersions(commits, index);
     const [before] = origins;
     if (before === undefined || lease?.holder === undefined) return [];
     const early = (origin: CommitEvent): boolean =>
       origin.lease?.holder !== undefined &&
       origin.lease.holder !== lease.holder &&
       origin.lease.uid === lease.uid &&
-      at - (since.get(origin) ?? at) < termMs(origin) / fastest - 1;
+      at - (since.get(origin) ?? at) < leaseDurationMs(origin) / fastest - 1;
     if (!origins.every(early)) return [];
     const begun = since.get(before) ?? at;
-    if (disruptions.some((hand) => hand.at >= begun && hand.at <= at)) return [];
-    const message = `${lease.holder} took the Lease of ${before.lease?.holder} after ${Math.round(at - begun)} ms, not ${termMs(before) / fastest}`;
+    if (disruptions.some((disruption) => disruption.at >= begun && disruption.at <= at)) return [];
+    const message = `${lease.holder} took the Lease of ${before.lease?.holder} after ${Math.round(at - begun)} ms, not ${leaseDurationMs(before) / fastest}`;
     return [{ invariant: "expiry", resource, message, at }];
   });
 };

@@ -15,13 +15,13 @@ export const requestLost: Fault = async () => {
 };
 
 /** The request is applied, but its response is lost. */
-export const answerLost: Fault = async (serve) => {
+export const responseLost: Fault = async (serve) => {
   await serve();
   throw new TransportError(true, "unreachable", "connection reset");
 };
 
 /** Returns an error Status without applying the request. */
-export const answered =
+export const respondWithStatus =
   (reason: Reason, extras: StatusExtras = {}): Fault =>
   async () =>
     failed(reason, `${reason}, as the test wants it`, extras);

@@ -68,7 +68,7 @@ export const makeWorld = async ({
   api: more = {},
 }: {
   seed?: number;
-  api?: Pick<Parameters<typeof makeMemApi>[0], "onCommit" | "remembers">;
+  api?: Pick<Parameters<typeof makeMemApi>[0], "onCommit" | "recordRequests">;
 } = {}) => {
   const clock = makeFakeClock();
   const random = makeFakeRandom(seed);

@@ -1,5 +1,5 @@
 import path from "node:path";
-import { buildKube, type Say } from "./build.ts";
+import { buildKube, type ProgressReporter } from "./build.ts";
 import { newRun } from "./cluster.ts";
 import {
   type ComponentFlags,
@@ -11,7 +11,7 @@ import {
   issueCertificates,
   kubeconfigFile,
 } from "./control-plane.ts";
-import { makeLabFolder } from "./folder.ts";
+import { makeLabDirectory } from "./folder.ts";
 import { Lab } from "./lab.ts";
 import { Pki } from "./pki.ts";
 import { freePorts } from "./ports.ts";
@@ -26,7 +26,7 @@ export interface ApiOptions {
 }
 
 /** Returns the directory of Kubernetes binaries, building them if needed. */
-export const findAssets = async (say?: Say): Promise<string> =>
+export const findAssets = async (say?: ProgressReporter): Promise<string> =>
   process.env["KUBEBUILDER_ASSETS"] || buildKube(say);
 
 /**
@@ -35,7 +35,7 @@ export const findAssets = async (say?: Say): Promise<string> =>
  */
 export const startApi = async (options: ApiOptions = {}): Promise<Lab> => {
   const assets = options.assets ?? (await findAssets());
-  const folder = await makeLabFolder(options.id);
+  const folder = await makeLabDirectory(options.id);
   const pki = new Pki(path.join(folder, "pki"));
   const plane: ControlPlane = { assets, folder, pki, flags: options.flags ?? {} };
   const controllers = hasControllerManager(assets);

@@ -3,16 +3,16 @@ import { readlinkSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { buildTools } from "./build.ts";
 import { findAssets } from "./api.ts";
-import { ClusterError, childEnvironment, moduleFolder } from "./config.ts";
-import { cgroupOf, makeLabFolder, removeLab } from "./folder.ts";
+import { ClusterError, childEnvironment, moduleDirectory } from "./config.ts";
+import { cgroupOf, makeLabDirectory, removeLab } from "./folder.ts";
 import { buildDependencyLayer } from "./image.ts";
 import { type ProcessId, identify, until } from "./process.ts";
 import { describeMissing, missing } from "./requirements.ts";
 
-export const boxScript = path.join(moduleFolder, "box.sh");
+export const boxScript = path.join(moduleDirectory, "box.sh");
 
 /** Directory of the sandbox ("box") that this process runs in, if any. */
-export const surroundingBox = (): string | undefined => process.env["FENCELINE_BOX"];
+export const currentSandbox = (): string | undefined => process.env["FENCELINE_BOX"];
 
 export interface BoxOptions {
   /** Name of the sandbox directory. Default: random. */
@@ -41,7 +41,7 @@ export const startBox = async (command: readonly string[], options: BoxOptions =
   await findAssets();
   await buildTools();
   await buildDependencyLayer();
-  const folder = await makeLabFolder(options.id);
+  const folder = await makeLabDirectory(options.id);
   const env = {
     ...childEnvironment(options.env),
     FENCELINE_BOX: folder,

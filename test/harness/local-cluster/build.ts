@@ -4,22 +4,22 @@ import { mkdtemp, readFile, readdir, rename, rm, stat, symlink, utimes } from "n
 import path from "node:path";
 import {
   ClusterError,
-  cacheFolder,
+  cacheDirectory,
   childEnvironment,
   compileFlags,
   components,
   goEnvironment,
   goFlags,
-  moduleFolder,
+  moduleDirectory,
   versions,
 } from "./config.ts";
 import { exec } from "./exec.ts";
 import { withLock } from "./lock.ts";
 
 /** Reports progress, one line per step. */
-export type Say = (line: string) => void;
+export type ProgressReporter = (line: string) => void;
 
-export const sayToStderr: Say = (line) => void process.stderr.write(`${line}\n`);
+export const reportToStderr: ProgressReporter = (line) => void process.stderr.write(`${line}\n`);
 
 const goEnv = () => childEnvironment(goEnvironment);
 
@@ -27,10 +27,10 @@ const number = (version: string) => version.split(".").map((part) => Number.pars
 
 /** Returns Go's version and platform. Throws with installation advice if Go is missing or too old. */
 export const checkGo = async (): Promise<{ version: string; platform: string }> => {
-  const wanted = /^go (\S+)$/m.exec(await readFile(path.join(moduleFolder, "go.mod"), "utf8"))?.[1] ?? "";
+  const wanted = /^go (\S+)$/m.exec(await readFile(path.join(moduleDirectory, "go.mod"), "utf8"))?.[1] ?? "";
   const install = `install Go ${wanted} or newer from https://go.dev/dl`;
   const answer = await exec("go", ["env", "GOVERSION", "GOOS", "GOARCH"], {
-    cwd: moduleFolder,
+    cwd: moduleDirectory,
     env: goEnv(),
   }).catch((error: Error) => {
     const why = "code" in error && error.code === "ENOENT" ? "there is no go in PATH" : error.message;
@@ -45,7 +45,11 @@ export const checkGo = async (): Promise<{ version: string; platform: string }> 
 };
 
 /** Reports progress periodically during a long step. */
-export const withProgress = async <T>(what: string, say: Say, work: () => Promise<T>): Promise<T> => {
+export const withProgress = async <T>(
+  what: string,
+  say: ProgressReporter,
+  work: () => Promise<T>,
+): Promise<T> => {
   const begin = performance.now();
   const elapsed = () => {
     const seconds = Math.round((performance.now() - begin) / 1000);
@@ -62,20 +66,20 @@ export const withProgress = async <T>(what: string, say: Say, work: () => Promis
   }
 };
 
-const kept = 5;
+const maxCachedBuilds = 5;
 
 /** Bounds the cache by keeping only the most recently used builds, including those in progress. */
-const forgetOld = async (name: string): Promise<void> => {
-  const folders = (await readdir(cacheFolder()))
+const pruneCache = async (name: string): Promise<void> => {
+  const folders = (await readdir(cacheDirectory()))
     .filter((entry) => entry.startsWith(`${name}-`) && !entry.endsWith(".lock"))
-    .map((entry) => path.join(cacheFolder(), entry));
+    .map((entry) => path.join(cacheDirectory(), entry));
   const used = await Promise.all(
     folders.map(async (folder) => ({
       folder,
       at: (await stat(folder).catch(() => undefined))?.mtimeMs ?? 0,
     })),
   );
-  for (const { folder } of used.toSorted((one, other) => other.at - one.at).slice(kept))
+  for (const { folder } of used.toSorted((one, other) => other.at - one.at).slice(maxCachedBuilds))
     await rm(folder, { recursive: true, force: true });
 };
 
@@ -86,11 +90,11 @@ const forgetOld = async (name: string): Promise<void> => {
 export const cached = async (
   name: string,
   parts: readonly string[],
-  say: Say,
+  say: ProgressReporter,
   make: (folder: string) => Promise<void>,
 ): Promise<string> => {
   const hash = createHash("sha256").update(JSON.stringify(parts)).digest("hex").slice(0, 16);
-  const folder = path.join(cacheFolder(), `${name}-${hash}`);
+  const folder = path.join(cacheDirectory(), `${name}-${hash}`);
   const use = async () => {
     await utimes(folder, new Date(), new Date());
     return folder;
@@ -101,22 +105,22 @@ export const cached = async (
     `${folder}.lock`,
     async () => {
       if (existsSync(folder)) return use();
-      for (const stale of await readdir(cacheFolder()))
+      for (const stale of await readdir(cacheDirectory()))
         if (stale.startsWith(`${name}-${hash}.part-`))
-          await rm(path.join(cacheFolder(), stale), { recursive: true });
-      const aside = await mkdtemp(`${folder}.part-`);
-      await make(aside);
-      await rename(aside, folder);
+          await rm(path.join(cacheDirectory(), stale), { recursive: true });
+      const stagingDirectory = await mkdtemp(`${folder}.part-`);
+      await make(stagingDirectory);
+      await rename(stagingDirectory, folder);
       await use();
-      await forgetOld(name);
+      await pruneCache(name);
       return folder;
     },
     wait,
   );
 };
 
-const runGo = (say: Say, what: string, args: string[]) =>
-  withProgress(what, say, () => exec("go", args, { cwd: moduleFolder, env: goEnv() }));
+const runGo = (say: ProgressReporter, what: string, args: string[]) =>
+  withProgress(what, say, () => exec("go", args, { cwd: moduleDirectory, env: goEnv() }));
 
 /** Names and contents of a Go module's source files. go.sum covers its dependencies. */
 const sources = async (folder: string): Promise<string[]> => {
@@ -126,23 +130,30 @@ const sources = async (folder: string): Promise<string[]> => {
 };
 
 /** Builds and caches a Go program. Returns the binary's path. */
-export const buildProgram = async (name: string, folder: string, say: Say = sayToStderr): Promise<string> => {
+export const buildProgram = async (
+  name: string,
+  folder: string,
+  say: ProgressReporter = reportToStderr,
+): Promise<string> => {
   const go = await checkGo();
   const flags = [...compileFlags, "-ldflags", "-s -w"];
   const parts = [...(await sources(folder)), go.version, go.platform, ...flags];
-  const made = await cached(name, parts, say, async (aside) => {
+  const made = await cached(name, parts, say, async (stagingDirectory) => {
     await withProgress(`building ${name}`, say, () =>
-      exec("go", ["build", ...flags, "-o", path.join(aside, name), "."], { cwd: folder, env: goEnv() }),
+      exec("go", ["build", ...flags, "-o", path.join(stagingDirectory, name), "."], {
+        cwd: folder,
+        env: goEnv(),
+      }),
     );
   });
   return path.join(made, name);
 };
 
 /** Builds and caches Kubernetes and etcd. Returns a directory in the KUBEBUILDER_ASSETS layout. */
-export const buildKube = async (say: Say = sayToStderr): Promise<string> => {
+export const buildKube = async (say: ProgressReporter = reportToStderr): Promise<string> => {
   const go = await checkGo();
   const parts = [
-    ...(await sources(moduleFolder)),
+    ...(await sources(moduleDirectory)),
     go.version,
     go.platform,
     ...goFlags,
@@ -165,22 +176,24 @@ export const buildKube = async (say: Say = sayToStderr): Promise<string> => {
 };
 
 /** Builds CoreDNS and Helm. They share the Kubernetes Go module so that common dependencies compile once. */
-export const buildTools = async (say: Say = sayToStderr): Promise<{ coredns: string; helm: string }> => {
+export const buildTools = async (
+  say: ProgressReporter = reportToStderr,
+): Promise<{ coredns: string; helm: string }> => {
   const go = await checkGo();
-  const dns = path.join(moduleFolder, "coredns");
+  const dns = path.join(moduleDirectory, "coredns");
   const parts = [
-    ...(await sources(moduleFolder)),
+    ...(await sources(moduleDirectory)),
     ...(await sources(dns)),
     go.version,
     go.platform,
     ...goFlags,
     JSON.stringify(goEnvironment),
   ];
-  const folder = await cached("tools", parts, say, (aside) =>
+  const folder = await cached("tools", parts, say, (stagingDirectory) =>
     withProgress("building CoreDNS and Helm (about a minute after Kubernetes)", say, async () => {
       const packages = ["./coredns", "helm.sh/helm/v4/cmd/helm"];
-      await exec("go", ["build", ...goFlags, "-o", `${aside}/`, ...packages], {
-        cwd: moduleFolder,
+      await exec("go", ["build", ...goFlags, "-o", `${stagingDirectory}/`, ...packages], {
+        cwd: moduleDirectory,
         env: goEnv(),
       });
     }),

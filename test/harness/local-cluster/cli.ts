@@ -7,10 +7,10 @@ import { Command, CommanderError, InvalidArgumentError } from "commander";
 import { loadImage } from "../../support/e2e/installation.ts";
 import { buildImage, repository } from "./image.ts";
 import { findAssets, startApi } from "./api.ts";
-import { inside, runInBox, startBox, surroundingBox } from "./box.ts";
+import { inside, runInBox, startBox, currentSandbox } from "./box.ts";
 import { buildTools } from "./build.ts";
 import { Cluster } from "./cluster.ts";
-import { ClusterError, childEnvironment, labsFolder } from "./config.ts";
+import { ClusterError, childEnvironment, labsDirectory } from "./config.ts";
 import { livingOwner, removeLab, removeLeftovers } from "./folder.ts";
 import type { LabState } from "./lab.ts";
 import { startNodes } from "./nodes.ts";
@@ -27,7 +27,7 @@ interface Up {
 const id = "cli";
 /** The chart's default image tag. */
 const tag = "0.1.0";
-const folder = () => path.join(labsFolder(), id);
+const folder = () => path.join(labsDirectory(), id);
 const upFile = () => path.join(folder(), "up.json");
 
 const readUp = (): Up => {
@@ -105,7 +105,7 @@ const down = async (): Promise<void> => {
   }
   if (existsSync(folder())) await removeLab(folder());
   await removeLeftovers();
-  await rmdir(labsFolder()).catch(() => undefined); // not empty: other clusters are up
+  await rmdir(labsDirectory()).catch(() => undefined); // not empty: other clusters are up
   console.log(owner ? "down" : "no cluster was up");
 };
 
@@ -152,7 +152,7 @@ const serve = async ({ nodes }: { nodes: number }): Promise<void> => {
 
 /** Runs a cluster with nodes inside the sandbox until this process is killed. */
 const serveInside = async ({ nodes }: { nodes: number }): Promise<void> => {
-  const box = surroundingBox();
+  const box = currentSandbox();
   if (!box) throw new ClusterError("this command must run inside the sandbox");
   const lab = await startNodes({ nodes });
   await loadImage(lab, tag);

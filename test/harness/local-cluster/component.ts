@@ -15,7 +15,7 @@ export interface ComponentSpec {
 }
 
 /** State shared by all components of a test cluster. */
-export interface Surroundings {
+export interface ComponentContext {
   folder: string;
   /** Whether components exit with the thread that started them. False in a sandbox, where they exit with the sandbox. */
   tethered: boolean;
@@ -29,7 +29,7 @@ export const administrator = (folder: string) => ({
   key: readFileSync(path.join(folder, "pki/admin.key")),
 });
 
-const answersOk = (url: string, options: https.RequestOptions) =>
+const respondsOk = (url: string, options: https.RequestOptions) =>
   new Promise<boolean>((resolve) => {
     const request = https.get(url, { ...options, timeout: 2_000, agent: false }, (response) => {
       response.resume();
@@ -42,9 +42,9 @@ const answersOk = (url: string, options: https.RequestOptions) =>
 /** A control plane process, tracked by its PID file. */
 export class Component {
   readonly spec: ComponentSpec;
-  readonly #at: Surroundings;
+  readonly #at: ComponentContext;
 
-  constructor(spec: ComponentSpec, at: Surroundings) {
+  constructor(spec: ComponentSpec, at: ComponentContext) {
     this.spec = spec;
     this.#at = at;
   }
@@ -93,7 +93,7 @@ export class Component {
     const options = administrator(this.#at.folder);
     await until(`${this.name} ready (log: ${this.logFile})`, 60_000, () => {
       if (!this.running) throw new ClusterError(`${this.name} ended: ${this.#lastWords()}`);
-      return answersOk(url, options);
+      return respondsOk(url, options);
     });
   }
 

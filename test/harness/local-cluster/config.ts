@@ -5,7 +5,7 @@ import path from "node:path";
 export const versions = { kubernetes: "1.35.4" } as const;
 
 /** Directory of the Go module. */
-export const moduleFolder = import.meta.dirname;
+export const moduleDirectory = import.meta.dirname;
 
 const stamp = (name: string) => `-X ${name}.gitVersion=v${versions.kubernetes}`;
 
@@ -31,16 +31,16 @@ export const components = [
 ] as const;
 
 /** Where built binaries are kept from run to run. */
-export const cacheFolder = (): string =>
+export const cacheDirectory = (): string =>
   path.join(process.env["XDG_CACHE_HOME"] || path.join(os.homedir(), ".cache"), "fenceline", "cluster");
 
 /** Parent directory of running clusters. In a sandbox, it is inside the sandbox directory. */
-export const labsFolder = (): string =>
+export const labsDirectory = (): string =>
   process.env["FENCELINE_CLUSTER_DIR"] ||
   path.join(os.tmpdir(), `fenceline-cluster-${process.getuid?.() ?? "user"}`);
 
 /** Where logs of failed tests are put. */
-export const failureFolder = (): string =>
+export const failureLogDirectory = (): string =>
   process.env["FENCELINE_TEST_LOGS"] || path.join(os.tmpdir(), "fenceline-test-logs");
 
 /** An expected failure, with a one-line message giving the cause and fix. Any other error is a bug. */
@@ -48,16 +48,16 @@ export class ClusterError extends Error {
   override readonly name = "ClusterError";
 }
 
-const strays = /^(KUBECONFIG|KUBERC|KUBECACHEDIR|KUBERNETES_.*)$/;
+const clusterEnvPattern = /^(KUBECONFIG|KUBERC|KUBECACHEDIR|KUBERNETES_.*)$/;
 
 /** Environment for a child process, without kubectl preferences or variables that could point to a real cluster. */
 export const childEnvironment = (more: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({
-  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !strays.test(name))),
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !clusterEnvPattern.test(name))),
   KUBERC: "off",
   ...more,
 });
 
 /** Removes cluster-related environment variables from this process so that no child inherits them. */
-export const forgetStrays = (): void => {
-  for (const name of Object.keys(process.env)) if (strays.test(name)) delete process.env[name];
+export const clearClusterEnv = (): void => {
+  for (const name of Object.keys(process.env)) if (clusterEnvPattern.test(name)) delete process.env[name];
 };

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSy
 import { rm } from "node:fs/promises";
 import path from "node:path";
 import { removeCgroups, thawAll } from "./cgroup.ts";
-import { ClusterError, labsFolder } from "./config.ts";
+import { ClusterError, labsDirectory } from "./config.ts";
 import { type ProcessId, alive, ended, identify, signal } from "./process.ts";
 
 const ownerFile = (folder: string) => path.join(folder, "owner");
@@ -39,7 +39,7 @@ export const cgroupOf = (folder: string): string => `fenceline-${path.basename(f
 
 /** Removes test clusters whose owning process has exited. */
 export const removeLeftovers = async (): Promise<void> => {
-  const root = labsFolder();
+  const root = labsDirectory();
   if (!existsSync(root)) return;
   for (const name of readdirSync(root)) {
     const folder = path.join(root, name);
@@ -50,9 +50,9 @@ export const removeLeftovers = async (): Promise<void> => {
 };
 
 /** Creates a test cluster directory owned by this process. */
-export const makeLabFolder = async (id = randomBytes(4).toString("hex")): Promise<string> => {
+export const makeLabDirectory = async (id = randomBytes(4).toString("hex")): Promise<string> => {
   await removeLeftovers();
-  const root = labsFolder();
+  const root = labsDirectory();
   mkdirSync(root, { recursive: true, mode: 0o700 });
   if (statSync(root).uid !== process.getuid?.())
     throw new ClusterError(

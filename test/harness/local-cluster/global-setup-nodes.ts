@@ -1,6 +1,6 @@
 import type { TestProject } from "vitest/node";
-import { surroundingBox } from "./box.ts";
-import { ClusterError, forgetStrays } from "./config.ts";
+import { currentSandbox } from "./box.ts";
+import { ClusterError, clearClusterEnv } from "./config.ts";
 import { type NodesState, startNodes } from "./nodes.ts";
 
 declare module "vitest" {
@@ -11,11 +11,11 @@ declare module "vitest" {
 
 /** Starts a two-node cluster in the current sandbox, shared by all test files that run pods. */
 export const setup = async (project: TestProject): Promise<() => Promise<void>> => {
-  if (!surroundingBox())
+  if (!currentSandbox())
     throw new ClusterError(
       "tests with pods require the sandbox: npm run cluster -- run npx vitest run --project e2e",
     );
-  forgetStrays();
+  clearClusterEnv();
   const lab = await startNodes({ nodes: 2 });
   project.provide("nodes", lab.state);
   return () => lab[Symbol.asyncDispose]();

@@ -1,5 +1,5 @@
 import type { TestProject } from "vitest/node";
-import { forgetStrays } from "./config.ts";
+import { clearClusterEnv } from "./config.ts";
 import type { ClusterAccess } from "./cluster.ts";
 import type { LabState } from "./lab.ts";
 import { chooseCluster, openCluster } from "./which.ts";
@@ -13,7 +13,7 @@ declare module "vitest" {
 /** Opens the cluster shared by all test files that need only an API server. */
 export const setup = async (project: TestProject): Promise<() => Promise<void>> => {
   const choice = chooseCluster(process.env);
-  forgetStrays();
+  clearClusterEnv();
   const { access, lab, close } = await openCluster(choice);
   project.provide("cluster", { access, lab: lab ?? null });
   return close;

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import path from "node:path";
-import { cached, type Say, sayToStderr, withProgress } from "./build.ts";
+import { cached, type ProgressReporter, reportToStderr, withProgress } from "./build.ts";
 import { ClusterError } from "./config.ts";
 import { ExecError, exec } from "./exec.ts";
 import { copyLibraries } from "./images.ts";
@@ -109,7 +109,7 @@ const buildBaseImages = async (storage: string): Promise<void> => {
  * Builds the Dockerfile's `npm ci` stage and returns the buildah storage that caches it. This is the only stage that
  * needs a network, so it runs before a box starts.
  */
-export const buildDependencyLayer = (say: Say = sayToStderr): Promise<string> => {
+export const buildDependencyLayer = (say: ProgressReporter = reportToStderr): Promise<string> => {
   const files = readFiles([".npmrc", "package*.json", "test/tools/package.json"]);
   const parts = [digest(files), process.version, process.arch, readFileSync(import.meta.filename, "utf8")];
   return cached("layers", parts, say, (storage) =>
@@ -128,7 +128,7 @@ export const buildDependencyLayer = (say: Say = sayToStderr): Promise<string> =>
 };
 
 /** Builds the image with this tag. Returns the path of a Docker archive. */
-export const buildImage = async (tag: string, say: Say = sayToStderr): Promise<string> => {
+export const buildImage = async (tag: string, say: ProgressReporter = reportToStderr): Promise<string> => {
   const storage = await buildDependencyLayer(say);
   const files = readContext();
   const name = `${repository}:${tag}`;

@@ -3,8 +3,8 @@ import { cp, rm } from "node:fs/promises";
 import path from "node:path";
 import { Agent, request } from "undici";
 import { Cluster, type ClusterAccess } from "./cluster.ts";
-import { administrator, Component, type ComponentSpec, type Surroundings } from "./component.ts";
-import { ClusterError, failureFolder } from "./config.ts";
+import { administrator, Component, type ComponentSpec, type ComponentContext } from "./component.ts";
+import { ClusterError, failureLogDirectory } from "./config.ts";
 import { anotherApiserver, kubeconfigFile } from "./control-plane.ts";
 import { Faults } from "./faults.ts";
 import { removeLab } from "./folder.ts";
@@ -32,7 +32,7 @@ export class Etcd extends Component {
   #snapshots = 0;
 
   /** `above` returns the components that depend on etcd, in start order. */
-  constructor(spec: ComponentSpec, at: Surroundings, above: () => Component[]) {
+  constructor(spec: ComponentSpec, at: ComponentContext, above: () => Component[]) {
     super(spec, at);
     this.#folder = at.folder;
     this.#above = above;
@@ -83,7 +83,7 @@ export class Lab extends Cluster implements AsyncDisposable {
   readonly apiserver: Component;
   /** Controller manager, scheduler and DNS, if this cluster runs them. */
   readonly clients: readonly Component[];
-  protected readonly surroundings: Surroundings;
+  protected readonly surroundings: ComponentContext;
   readonly #pki: Pki;
   readonly #more: Component[] = [];
   #connections: Agent | undefined;
@@ -175,7 +175,7 @@ export class Lab extends Cluster implements AsyncDisposable {
 
   /** Saves logs, events and pod states to a directory that outlives the cluster, and returns its path. */
   async collect(name: string): Promise<string> {
-    const target = path.join(failureFolder(), name.replaceAll(/[^\w.-]+/g, "_").slice(0, 120));
+    const target = path.join(failureLogDirectory(), name.replaceAll(/[^\w.-]+/g, "_").slice(0, 120));
     cpSync(path.join(this.folder, "logs"), target, { recursive: true });
     for (const [file, args] of Object.entries(reports)) {
       const text = await this.kubectl([...args, "--request-timeout=5s"]).catch(

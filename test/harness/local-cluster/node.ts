@@ -17,7 +17,7 @@ import { type ProcessId, ended, identify, signal, until } from "./process.ts";
 export const boxAddress = "172.30.0.1";
 
 /** State shared by all nodes of a test cluster. */
-export interface NodesHome {
+export interface NodeContext {
   lab: string;
   assets: string;
   /** How many nodes there are. */
@@ -29,9 +29,9 @@ export interface NodesHome {
 /** One machine of the cluster: own namespaces, own disk, containerd, kubelet and kube-proxy. */
 export class Node {
   readonly number: number;
-  readonly #home: NodesHome;
+  readonly #home: NodeContext;
 
-  constructor(number: number, home: NodesHome) {
+  constructor(number: number, home: NodeContext) {
     this.number = number;
     this.#home = home;
   }

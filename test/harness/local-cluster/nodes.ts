@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { findAssets } from "./api.ts";
-import { surroundingBox } from "./box.ts";
+import { currentSandbox } from "./box.ts";
 import { buildTools } from "./build.ts";
 import { newRun } from "./cluster.ts";
 import { ClusterError } from "./config.ts";
@@ -15,7 +15,7 @@ import {
   kubeconfigFile,
   schedulerSpec,
 } from "./control-plane.ts";
-import { makeLabFolder } from "./folder.ts";
+import { makeLabDirectory } from "./folder.ts";
 import { Lab, type LabState } from "./lab.ts";
 import { Node, boxAddress } from "./node.ts";
 import { Pki } from "./pki.ts";
@@ -81,13 +81,13 @@ const quickFlags: Required<ComponentFlags> = {
 
 /** Starts a control plane, DNS and nodes. Must run in a sandbox (see `runInBox`). */
 export const startNodes = async ({ nodes = 1, flags = {}, id }: NodesOptions = {}): Promise<NodesLab> => {
-  if (!surroundingBox())
+  if (!currentSandbox())
     throw new ClusterError("nodes require the sandbox: start this with npm run cluster -- run COMMAND");
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > 9)
     throw new ClusterError(`a cluster has 1 to 9 nodes, not ${nodes}`);
   const assets = await findAssets();
   const { coredns } = await buildTools();
-  const folder = await makeLabFolder(id);
+  const folder = await makeLabDirectory(id);
   const pki = new Pki(path.join(folder, "pki"));
   const plane: ControlPlane = {
     assets,

@@ -13,7 +13,7 @@ export interface CutOptions {
 }
 
 /** HTTP response from a server in a pod. */
-export interface PodAnswer {
+export interface PodResponse {
   status: number;
   body: Record<string, unknown> | null;
 }
@@ -60,9 +60,9 @@ export class PodHandle {
     const cgroups = await Promise.all(containers.map((container) => this.#container(container)));
     const undo = cgroups.map(starve);
     return this.#faults.add(`pod ${this.name} starved`, async () => {
-      for (const feed of undo) {
+      for (const restoreQuota of undo) {
         try {
-          feed();
+          restoreQuota();
         } catch {
           // its cgroup is gone with the container
         }
@@ -82,8 +82,8 @@ export class PodHandle {
   }
 
   /** GET from a server on the pod's own loopback. */
-  async ask(container: string, url: string): Promise<PodAnswer> {
-    return JSON.parse(await this.#inside(await this.#process(container), "ask", url)) as PodAnswer;
+  async ask(container: string, url: string): Promise<PodResponse> {
+    return JSON.parse(await this.#inside(await this.#process(container), "ask", url)) as PodResponse;
   }
 
   /** Returns the host path of a file in a container. */
@@ -127,7 +127,7 @@ export class PodHandle {
   /** Finds a container's cgroup. Polls because the pod status lags behind the container's start. */
   #container(container: string): Promise<string> {
     const args = ["get", "pod", this.name, "-n", this.namespace, "-o", "json"];
-    const look = async () => {
+    const findContainerCgroup = async () => {
       const { status } = JSON.parse(await this.#cluster.kubectl(args)) as {
         status: Record<
           "initContainerStatuses" | "containerStatuses",
@@ -138,7 +138,7 @@ export class PodHandle {
       const id = all.find(({ name }) => name === container)?.containerID?.replace("containerd://", "");
       return id === undefined ? undefined : findCgroup(await this.#cgroup(), id);
     };
-    return until(`${container} of ${this.namespace}/${this.name} to run`, 20_000, look, 200);
+    return until(`${container} of ${this.namespace}/${this.name} to run`, 20_000, findContainerCgroup, 200);
   }
 
   async #process(container: string): Promise<number> {

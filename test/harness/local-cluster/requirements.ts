@@ -83,7 +83,7 @@ export const allPackages = (): string[] => [
   ]),
 ];
 
-const isThere = (program: string): boolean => {
+const isInstalled = (program: string): boolean => {
   const mode = /\.(h|py)$/.test(program) ? constants.R_OK : constants.X_OK;
   const folders = program.startsWith("/") ? [""] : (process.env["PATH"] ?? "").split(":");
   return folders.some((folder) => {
@@ -98,7 +98,7 @@ const isThere = (program: string): boolean => {
 
 const missingPrograms = (purpose: Purpose): Missing[] =>
   programs[purpose]
-    .filter(([program]) => !isThere(program))
+    .filter(([program]) => !isInstalled(program))
     .map(([name, use, debianPackage]) => ({ name, reason: `${name} ${use}`, packages: [debianPackage] }));
 
 const fact = (name: string, reason: string): Missing => ({ name, reason, packages: [] });
@@ -113,7 +113,7 @@ const missingBuilder = async (): Promise<Missing[]> => {
 };
 
 /** Tries to create namespaces and cgroups, because even root may lack the privileges. */
-const missingRights = async (): Promise<Missing[]> => {
+const missingPrivileges = async (): Promise<Missing[]> => {
   if (process.getuid?.() !== 0)
     return [fact("root", "pods need root to create networks, mounts and cgroups")];
   const found: Missing[] = [];
@@ -128,7 +128,7 @@ const missingRights = async (): Promise<Missing[]> => {
     "--mount-proc",
     "true",
   ];
-  if (isThere("unshare"))
+  if (isInstalled("unshare"))
     await exec("unshare", isolate).catch((error: Error) =>
       found.push(fact("namespaces", `cannot create namespaces, even as root: ${error.message}`)),
     );
@@ -156,7 +156,7 @@ export const missing = async (purpose: Purpose): Promise<Missing[]> => {
   return [
     ...missingPrograms("api"),
     ...(builds ? await missingBuilder() : []),
-    ...(withNodes ? [...missingPrograms("nodes"), ...(await missingRights())] : []),
+    ...(withNodes ? [...missingPrograms("nodes"), ...(await missingPrivileges())] : []),
     // npm provides a PostgreSQL server but not its client programs.
     ...(purpose === "cluster" || purpose === "e2e" ? [...missingPrograms(purpose), ...missingClient()] : []),
   ];

@@ -5,7 +5,7 @@ import { buildKube } from "./build.ts";
 import { Cluster, type ClusterAccess, newRun } from "./cluster.ts";
 import { ClusterError } from "./config.ts";
 import { ExecError, exec } from "./exec.ts";
-import { makeLabFolder, removeLab } from "./folder.ts";
+import { makeLabDirectory, removeLab } from "./folder.ts";
 import type { LabState } from "./lab.ts";
 
 /** The cluster that tests use. KUBECONFIG and ~/.kube/config never affect the choice. */
@@ -52,8 +52,8 @@ export const openCluster = async (choice: Choice): Promise<Opened> => {
 const openNamed = async (kubeconfig: string, context: string): Promise<Opened> => {
   if (!existsSync(kubeconfig))
     throw new ClusterError(`FENCELINE_TEST_KUBECONFIG: there is no file ${kubeconfig}`);
-  const folder = await makeLabFolder();
-  const access = await reach({ kubeconfig, context, folder, kubectl: await findKubectl() }).catch(
+  const folder = await makeLabDirectory();
+  const access = await resolveAccess({ kubeconfig, context, folder, kubectl: await findKubectl() }).catch(
     async (error) => {
       await removeLab(folder);
       throw error;
@@ -64,14 +64,14 @@ const openNamed = async (kubeconfig: string, context: string): Promise<Opened> =
     await cluster.forget();
     await removeLab(folder);
   };
-  await demandLabel(cluster).catch(async (error) => {
+  await requireTestLabel(cluster).catch(async (error) => {
     await removeLab(folder);
     throw error;
   });
   return { access, close };
 };
 
-const demandLabel = async (cluster: Cluster) => {
+const requireTestLabel = async (cluster: Cluster) => {
   const { key, value } = testLabel;
   const found = await cluster
     .kubectl([
@@ -95,7 +95,7 @@ const openKind = async (): Promise<Opened> => {
   await exec("docker", ["info"], { signal: AbortSignal.timeout(10_000) }).catch((error: Error) => {
     throw new ClusterError(`FENCELINE_TEST_KIND=1 needs Docker, which is not responding: ${error.message}`);
   });
-  const folder = await makeLabFolder();
+  const folder = await makeLabDirectory();
   const name = path.basename(folder);
   const kubeconfig = path.join(folder, "kind.kubeconfig");
   const end = async () => {
@@ -112,7 +112,12 @@ const openKind = async (): Promise<Opened> => {
     await removeLab(folder);
     throw new ClusterError(`kind could not create a cluster: ${error.message}`);
   });
-  const access = await reach({ kubeconfig, context: `kind-${name}`, folder, kubectl: await findKubectl() });
+  const access = await resolveAccess({
+    kubeconfig,
+    context: `kind-${name}`,
+    folder,
+    kubectl: await findKubectl(),
+  });
   return { access, close: end };
 };
 
@@ -124,7 +129,7 @@ const findKubectl = async (): Promise<string> => {
   return own === undefined ? path.join(await buildKube(), "kubectl") : "kubectl";
 };
 
-const reach = async (given: {
+const resolveAccess = async (given: {
   kubeconfig: string;
   context: string;
   folder: string;

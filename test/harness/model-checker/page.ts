@@ -11,23 +11,23 @@ export const rules = async (): Promise<Map<string, string>> =>
   );
 
 /** Formats the table row for a removed rule. */
-export const removedLine = ({ rule, search }: Removal, says: string, { broken, states }: Verdict): string => {
+export const removalRow = ({ rule, search }: Removal, says: string, { broken, states }: Verdict): string => {
   if (broken === undefined) throw new Error(`no violation found without ${rule} in ${states} states`);
   const { invariant, steps } = broken;
   return `| \`${rule}\` | ${says} | ${invariant} | ${search === "first" ? "≤ " : ""}${steps} |`;
 };
 
-const shown = (scenario: Scenario): string =>
+const formatBounds = (scenario: Scenario): string =>
   Object.entries(scenario.bounds)
     .filter(([, value]) => value !== 0)
     .map(([name, value]) => `${name}=${value}`)
     .join(" ");
 
 /** Formats the table row for a scenario without violations. */
-export const wholeLine = (scenario: Scenario, { broken, states }: Verdict): string => {
+export const scenarioRow = (scenario: Scenario, { broken, states }: Verdict): string => {
   if (broken !== undefined)
     throw new Error(`${scenario.name}: ${broken.invariant} is violated after ${broken.steps} steps`);
-  return `| ${scenario.name} | \`${shown(scenario)}\` | ${states.toLocaleString("en-US")} |`;
+  return `| ${scenario.name} | \`${formatBounds(scenario)}\` | ${states.toLocaleString("en-US")} |`;
 };
 
 export const page = (whole: readonly string[], removed: readonly string[]): string => `# Protocol model

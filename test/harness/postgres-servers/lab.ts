@@ -15,7 +15,7 @@ import {
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { findPrograms, machineFolders } from "../../../src/dev/programs.ts";
+import { findPrograms, listBinDirectories } from "../../../src/dev/programs.ts";
 import { serverPrograms } from "./installed.ts";
 import { fromNpm } from "./majors.ts";
 import { alive, identify, type ProcessId } from "../local-cluster/process.ts";
@@ -83,7 +83,7 @@ export interface Lab {
 
 /** Selects the same binaries as `fenceline dev`, without downloading any. */
 const anyPrograms = (): string =>
-  findPrograms(machineFolders(process.env["PATH"]), serverUser())?.folder ?? fromNpm(18);
+  findPrograms(listBinDirectories(process.env["PATH"]), serverUser())?.folder ?? fromNpm(18);
 
 /** Creates a disposable directory for test servers. Each server exits with the process that started it. */
 export const makeLab = async (programs = anyPrograms()): Promise<Lab & AsyncDisposable> => {

@@ -46,7 +46,7 @@ const install = async (purpose: Purpose, say: (line: string) => void): Promise<v
 };
 
 /** Describes missing prerequisites and the fix in one line. Returns undefined if none are missing. */
-export const lacks = async (
+export const checkPrerequisites = async (
   purpose: Purpose,
   machine: Machine,
   say: (line: string) => void,

@@ -19,7 +19,7 @@ import { type GatewayCaller, gatewayCaller } from "../../support/gateway/caller.
 import { startUpstream } from "../../support/gateway/upstream.ts";
 import { startServer } from "../../harness/postgres-servers/server.ts";
 import { fencedDatabase } from "../../support/postgres/world.ts";
-import { endAll, fenceline, type Run } from "../../unit/cli/fenceline.ts";
+import { killAllRuns, fenceline, type Run } from "../../unit/cli/fenceline.ts";
 
 const open = new AsyncDisposableStack();
 let configuration: string;
@@ -96,7 +96,7 @@ beforeAll(async () => {
   );
 });
 afterAll(async () => {
-  endAll();
+  killAllRuns();
   await open.disposeAsync();
 });
 
@@ -110,7 +110,7 @@ test("a replica without its ledger is not ready and reports the cause", async ()
   const file = `${configuration}.lost`;
   await writeFile(file, stringify({ ...config, database: { urlFile: `${configuration}.none` } }));
   const run = fenceline(["gateway", "--config", file]);
-  await run.says('"serving"');
+  await run.waitForOutput('"serving"');
   const opsPort = /"opsPort":(\d+)/.exec(run.stderr())?.[1];
   const ready = await fetch(`http://127.0.0.1:${opsPort}/readyz`);
   expect(ready.status).toBe(503);
@@ -122,7 +122,7 @@ test("a replica without its ledger is not ready and reports the cause", async ()
 
 const start = async (env: Record<string, string> = {}): Promise<Replica> => {
   const run = fenceline(["gateway", "--config", configuration], env);
-  await run.says('"serving"');
+  await run.waitForOutput('"serving"');
   const port = /"port":(\d+)/.exec(run.stderr())?.[1];
   const caller = gatewayCaller(`https://127.0.0.1:${port}`, certificate, {
     "fenceline-authorization": "Bearer worker-token",
@@ -214,7 +214,7 @@ test("on SIGTERM, records and returns the in-flight response and exits with 0", 
   const paid = pay("2");
   await arrived(before + 1);
   run.child.kill("SIGTERM");
-  await run.says('"stopping"');
+  await run.waitForOutput('"stopping"');
   finish();
   expect(await paid).toMatchObject({ status: 200, body: "paid", headers: { "fenceline-effect": "sent" } });
   expect(await run.ended).toBe(0);

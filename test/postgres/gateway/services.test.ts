@@ -21,14 +21,14 @@ interface Service {
 }
 
 const long = randomBytes(1_500_000).toString("hex");
-const most = 4 * 1024 * 1024;
+const maxBodyBytes = 4 * 1024 * 1024;
 
 const nginx = async (folder: string): Promise<Service> => {
   mkdirSync(path.join(folder, "files"), { recursive: true });
   writeFileSync(path.join(folder, "long.html"), long);
   const server = await startNginx(
     folder,
-    (port) => `types { text/html html; } client_max_body_size ${most};
+    (port) => `types { text/html html; } client_max_body_size ${maxBodyBytes};
       server { listen 127.0.0.1:${port}; root ${folder}; add_header x-requests $connection_requests always;
         location = /long.html { ssi on; error_page 405 =200 $uri; }
         location /files/ { dav_methods PUT; }
@@ -45,7 +45,7 @@ const node = async (folder: string): Promise<Service> => {
     requests.set(socket, (requests.get(socket) ?? 0) + 1);
     response.setHeader("x-requests", String(requests.get(socket)));
     if (url === "/closed") return socket.destroy();
-    if (Number(headers["content-length"] ?? 0) > most) {
+    if (Number(headers["content-length"] ?? 0) > maxBodyBytes) {
       response.writeHead(413, { connection: "close" }).end("too large");
       return asked.resume();
     }
@@ -126,7 +126,7 @@ describe.each([
   });
 
   test("forwards a large body intact and treats an early 413 as a rejection", async () => {
-    const body = randomBytes(most);
+    const body = randomBytes(maxBodyBytes);
     expect(await change("PUT", "/files/large", body)).toMatchObject({ status: 201 });
     expect(readFileSync(path.join(folder, "files/large")).equals(body)).toBe(true);
     const refused = await change("PUT", "/files/larger", Buffer.concat([body, body.subarray(0, 1)]));

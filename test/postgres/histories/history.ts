@@ -144,7 +144,7 @@ const grantBy =
     }
   };
 
-interface Line extends History {
+interface RunningHistory extends History {
   table: string;
   token: bigint;
   /** The number of rows with a lower token, recorded after each advance. */
@@ -153,7 +153,7 @@ interface Line extends History {
 }
 
 /** Creates two guarded tables: an operation log and the shared state. */
-const begin = async (db: FencedDatabase, isolation: Isolation): Promise<Line> => {
+const begin = async (db: FencedDatabase, isolation: Isolation): Promise<RunningHistory> => {
   const { table, resource } = await db.guarded(1);
   await db.admin.query(`
     create table ${table}_log (id bigint generated always as identity, token bigint, op text, seen bigint);
@@ -176,7 +176,7 @@ const begin = async (db: FencedDatabase, isolation: Isolation): Promise<Line> =>
 };
 
 /** Injects faults into one worker at a time until the run ends. */
-const breakThem = async (
+const injectFaults = async (
   workers: readonly Worker[],
   random: () => number,
   over: () => boolean,
@@ -209,7 +209,7 @@ export const histories = async (
 ): Promise<History[]> => {
   const random = seeded(seed);
   const grant = grantBy(db.open());
-  const lines: Line[] = [];
+  const lines: RunningHistory[] = [];
   for (let index = 0; index < resources; index += 1)
     lines.push(await begin(db, isolationLevels[index % isolationLevels.length] ?? "read committed"));
   const byName = new Map(lines.map((line) => [line.resource, line]));
@@ -236,7 +236,7 @@ export const histories = async (
   }
 
   const over = () => stack.disposed || lines.every((line) => line.operations >= operations);
-  const run = async (line: Line): Promise<void> => {
+  const run = async (line: RunningHistory): Promise<void> => {
     const lineRandom = seeded(seed + line.token.toString().length + lines.indexOf(line) * 7919);
     while (!stack.disposed && line.operations < operations) {
       line.token += 1n;
@@ -257,17 +257,17 @@ export const histories = async (
       await sleep(100 + lineRandom() * 300);
     }
   };
-  const breaking = breakThem(workers, random, over);
+  const breaking = injectFaults(workers, random, over);
   await Promise.race([Promise.all(lines.map(run)), ...workers.map(({ died }) => died)]);
   await breaking;
   for (const { proxy } of workers) proxy.heal();
   await stack.disposeAsync();
-  for (const line of lines) await judge(db, line);
+  for (const line of lines) await checkHistory(db, line);
   return lines;
 };
 
 /** Checks the database contents against the grants and reported outcomes. */
-const judge = async (db: FencedDatabase, line: Line): Promise<void> => {
+const checkHistory = async (db: FencedDatabase, line: RunningHistory): Promise<void> => {
   const { rows } = await db.admin.query(
     `select token::text as token, op, seen::text as seen from ${line.table}_log order by id`,
   );

@@ -75,7 +75,7 @@ const failureOf = (work: PromiseLike<unknown>): Promise<unknown> =>
   );
 
 /** The test operations, implemented with one library's API. */
-interface Words<Transaction> {
+interface LibraryOperations<Transaction> {
   /** Updates order 7. */
   setState: (transaction: Transaction, state: string) => PromiseLike<unknown>;
   run: (transaction: Transaction, text: string) => PromiseLike<unknown>;
@@ -104,7 +104,7 @@ interface Library {
 
 const library = <Database extends object>(
   database: Database,
-  { setState, run, nested }: Words<TransactionOf<Database>>,
+  { setState, run, nested }: LibraryOperations<TransactionOf<Database>>,
   end: () => PromiseLike<unknown>,
 ): Library => ({
   fenced: (fence, work, options) =>
@@ -231,7 +231,7 @@ const libraries: Record<string, (port: number) => Library | Promise<Library>> = 
 };
 
 describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
-  const right = { resource: "shop/orders", token: 42n };
+  const currentFence = { resource: "shop/orders", token: 42n };
   let used: Library;
   beforeAll(async () => {
     used = await open(server.port);
@@ -239,7 +239,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   afterAll(() => used.end());
 
   test("writes with the current token and returns the callback's result", async () => {
-    const done = await used.fenced(right, async ({ setState }) => {
+    const done = await used.fenced(currentFence, async ({ setState }) => {
       await setState("paid");
       return "done";
     });
@@ -249,7 +249,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   test("throws StaleToken without running the callback", async () => {
     let runs = 0;
     const error = await failureOf(
-      used.fenced({ ...right, token: 41n }, async ({ setState }) => {
+      used.fenced({ ...currentFence, token: 41n }, async ({ setState }) => {
         runs += 1;
         await setState("late");
       }),
@@ -262,14 +262,14 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   test("commits a checkpoint atomically with the writes and reads it back unchanged", async () => {
     const checkpoint = { line: 0, more: [null, `it's "50%" of C:\\new? $1 :name {x} \u00e9\n`] };
     const checkpointName = `what's new? ${name}`;
-    expect(await used.checkpoint(right, checkpointName)).toBeUndefined();
+    expect(await used.checkpoint(currentFence, checkpointName)).toBeUndefined();
     const save = async ({ setState }: { setState: (state: string) => PromiseLike<unknown> }) => {
       await setState("paid");
       checkpoint.line = 7;
     };
-    await used.fenced(right, save, { checkpoint, checkpointName });
+    await used.fenced(currentFence, save, { checkpoint, checkpointName });
     const failing = used.fenced(
-      right,
+      currentFence,
       async ({ setState, run }) => {
         await setState("half");
         await run("select 1 / 0");
@@ -277,11 +277,11 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
       { checkpoint: "half", checkpointName },
     );
     expect(String(await failureOf(failing))).not.toContain("no failure");
-    expect([await used.checkpoint(right, checkpointName), await states()]).toEqual([
+    expect([await used.checkpoint(currentFence, checkpointName), await states()]).toEqual([
       { ...checkpoint, line: 7 },
       ["paid", "0"],
     ]);
-    const late = { ...right, token: 41n };
+    const late = { ...currentFence, token: 41n };
     expect(await failureOf(used.checkpoint(late, checkpointName))).toBeInstanceOf(StaleToken);
   });
 
@@ -294,7 +294,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   });
 
   test("stays fenced after a nested transaction fails", async () => {
-    await used.fenced(right, async ({ nested, setState }) => {
+    await used.fenced(currentFence, async ({ nested, setState }) => {
       const failed = nested(async (run) => {
         await run("update shop.orders set state = 'gone'");
         await run("select 1 / 0");
@@ -310,7 +310,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     const raise = "update shop.orders set state = (state::int + 1)::text where id = 8";
     const raised = async () => {
       const own = await open(server.port);
-      await own.fenced(right, ({ run }) => run(raise), { isolation: "serializable", attempts: 30 });
+      await own.fenced(currentFence, ({ run }) => run(raise), { isolation: "serializable", attempts: 30 });
       await own.end();
     };
     await Promise.all(Array.from({ length: 4 }, raised));
@@ -322,7 +322,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     async (options) => {
       const error = await failureOf(
         used.fenced(
-          right,
+          currentFence,
           async ({ setState, run }) => {
             await setState("half");
             await failureOf(run("select 1 / 0"));
@@ -338,7 +338,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   test.for([{}, { checkpoint: 1 }])("throws CommitUnknown if the callback commits, %j", async (options) => {
     const error = await failureOf(
       used.fenced(
-        right,
+        currentFence,
         async ({ setState, run }) => {
           await setState("half");
           await run("commit");
@@ -352,7 +352,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
 
   test("rethrows an error raised at COMMIT", async () => {
     const error = await failureOf(
-      used.fenced(right, async ({ setState, run }) => {
+      used.fenced(currentFence, async ({ setState, run }) => {
         await setState("half");
         await run("insert into shop.late values (1), (1)");
       }),
@@ -365,7 +365,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   test("rolls back and rethrows the callback's error", async () => {
     const mine = new Error("no stock");
     const error = await failureOf(
-      used.fenced(right, async ({ setState }) => {
+      used.fenced(currentFence, async ({ setState }) => {
         await setState("half");
         throw mine;
       }),
@@ -378,7 +378,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
   if (name !== "a pg Client") {
     test("retries without crashing when the session is terminated between statements", async () => {
       let runs = 0;
-      await used.fenced(right, async ({ setState, run }) => {
+      await used.fenced(currentFence, async ({ setState, run }) => {
         runs += 1;
         await run(`set application_name = 'run ${runs}'`);
         if (runs === 1)
@@ -396,7 +396,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
       let runs = 0;
       if (fault === "refused at first") proxy.refuse();
       const written = own.fenced(
-        right,
+        currentFence,
         async ({ setState }) => {
           runs += 1;
           if (fault === "cut" && runs === 1) proxy.cut();
@@ -418,7 +418,7 @@ describe.each(Object.entries(libraries))("withFence with %s", (name, open) => {
     const own = await open(server.port);
     let runs = 0;
     const error = await failureOf(
-      own.fenced(right, async ({ run }) => {
+      own.fenced(currentFence, async ({ run }) => {
         runs += 1;
         await run("insert into shop.deadly values (1)");
       }),

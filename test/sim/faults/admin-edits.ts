@@ -3,7 +3,7 @@ import { leaseName, sequenceName } from "../../../src/api/names.ts";
 import { fencedSequenceKind, leaseKind } from "../../../src/kube/kinds.ts";
 import { type FencedLease, readLease } from "../../../src/kube/leases.ts";
 import type { KubeObject, Kind, Ref } from "../../../src/kube/types.ts";
-import type { SeenRequest } from "../../../src/dev/memapi/memapi.ts";
+import type { RecordedRequest } from "../../../src/dev/memapi/memapi.ts";
 import type { RareFault } from "../plan.ts";
 import { namespace, type Sim, type SimResource } from "../sim.ts";
 
@@ -13,7 +13,7 @@ export type Later = (ms: number, heal: () => void) => void;
 export const adminDelayMs = 8_000;
 
 export const otherCluster = "another-cluster";
-export const fromFenceline = ({ client }: SeenRequest) => client !== "admin";
+export const fromFenceline = ({ client }: RecordedRequest) => client !== "admin";
 
 /** The Lease of a resource as it is now. */
 export const leaseOf = async ({ admin }: Sim, { plan }: SimResource): Promise<FencedLease | undefined> => {

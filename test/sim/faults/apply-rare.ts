@@ -1,11 +1,11 @@
 /** Applies the rare faults to the simulated world. */
 import { leaderLease, leaseName, systemNamespace } from "../../../src/api/names.ts";
-import { believable } from "../../../src/core/lease.ts";
+import { maxPlausibleGap } from "../../../src/core/lease.ts";
 import { lastToken, type Token } from "../../../src/core/token.ts";
 import { TransportError } from "../../../src/kube/errors.ts";
 import { fencedResourceKind, leaseKind } from "../../../src/kube/kinds.ts";
-import { answered } from "../../harness/in-memory/faults.ts";
-import type { SeenRequest } from "../../../src/dev/memapi/memapi.ts";
+import { respondWithStatus } from "../../harness/in-memory/faults.ts";
+import type { RecordedRequest } from "../../../src/dev/memapi/memapi.ts";
 import type { RareFault } from "../plan.ts";
 import { isGrant, namespace, type Sim, type SimResource } from "../sim.ts";
 import {
@@ -19,7 +19,7 @@ import {
   otherCluster,
   fromFenceline,
 } from "./admin-edits.ts";
-import { strangerAs, heldBy, callMs, rogueCall, holdShortly } from "./rogue-clients.ts";
+import { makeRawClient, heldBy, callMs, rogueCall, holdShortly } from "./rogue-clients.ts";
 
 /** Raises the high-water mark externally just before the next advance. `chased` does so repeatedly. */
 const raiseMark = (
@@ -39,7 +39,7 @@ const raiseMark = (
         left -= 1;
         if (left > 0) slot.hooks.add(hook);
         sim.disrupted("edit", resource);
-        const mark = boundary.mark() + (fault.how === "far" ? 2n * believable : 3n);
+        const mark = boundary.mark() + (fault.how === "far" ? 2n * maxPlausibleGap : 3n);
         await boundary.raise((mark < lastToken ? mark : lastToken) as Token);
         if (fault.how === "far")
           after(adminDelayMs, () => {
@@ -86,14 +86,14 @@ const interfere = async (
       return;
     case "shut": {
       const wrote = { verb: "update", resource: "fencedsequences/status", when: fromFenceline };
-      const end = sim.api.fault(wrote, answered("Forbidden"), Infinity);
+      const end = sim.api.fault(wrote, respondWithStatus("Forbidden"), Infinity);
       return void sim.time.at(sim.time.now() + 500, end);
     }
     case "twin": {
       // Another replica serves the same attempt, and gives it a token above the mark first.
       const held = await heldBy(sim, resource);
       if (held === undefined) return;
-      const client = strangerAs(sim, held.identity, index === 0 ? 0.99 : 0);
+      const client = makeRawClient(sim, held.identity, index === 0 ? 0.99 : 0);
       await client.acquire(resource.key, { attempt: held.attempt, waitMs: 0 }, callMs);
       return;
     }
@@ -123,7 +123,10 @@ export const applyRareFault = (sim: Sim, fault: RareFault, after: Later): void =
     case "denied": {
       const match = { verb: fault.verb, resource: fault.what, when: fromFenceline };
       if (fault.verb === "create") void removeLease(sim, resource);
-      return after(fault.forMs, api.fault(match, answered(fault.reason, { retryAfterSeconds: 1 }), Infinity));
+      return after(
+        fault.forMs,
+        api.fault(match, respondWithStatus(fault.reason, { retryAfterSeconds: 1 }), Infinity),
+      );
     }
     case "churn": {
       const touch = async () => {
@@ -141,7 +144,7 @@ export const applyRareFault = (sim: Sim, fault: RareFault, after: Later): void =
       const match = {
         verb: "update",
         resource: "leases",
-        when: (seen: SeenRequest) =>
+        when: (seen: RecordedRequest) =>
           fromFenceline(seen) &&
           seen.request.path.endsWith(`/${lease.name}`) &&
           isGrant(seen.request) === (fault.of === "grant"),

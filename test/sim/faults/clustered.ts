@@ -4,13 +4,13 @@
  */
 import type { Dice } from "../dice.ts";
 import type { Fault, Plan, ResourcePlan, WorkerPlan } from "../plan.ts";
-import { quickTurnOf, triggerOf, turnOf } from "./common.ts";
+import { drawQuickTurn, drawTrigger, drawTurn } from "./common.ts";
 
 type MakeFault = (dice: Dice, atMs: number) => Fault | Fault[];
 
 const resource = 0;
 const replicas = 2;
-const lately = (dice: Dice) => dice.int(50, 1_500);
+const recentMs = (dice: Dice) => dice.int(50, 1_500);
 
 const forced: MakeFault = (_dice, atMs) => ({ atMs, kind: "force", resource });
 const deleted: MakeFault = (_dice, atMs) => ({ atMs, kind: "delete-lease", resource });
@@ -21,19 +21,19 @@ const putBack: MakeFault = (dice, atMs) => ({
   atMs,
   kind: "put-back",
   resource,
-  backMs: dice.pick(0, lately(dice)),
+  backMs: dice.pick(0, recentMs(dice)),
   forced: false,
 });
 const rewound: MakeFault = (dice, atMs) => ({
   atMs,
   kind: "boundary-restore",
   resource,
-  backMs: lately(dice),
+  backMs: recentMs(dice),
 });
 const restored: MakeFault = (dice, atMs) => ({
   atMs,
   kind: "etcd-restore",
-  backMs: lately(dice),
+  backMs: recentMs(dice),
   noticed: dice.chance(0.3),
 });
 const crashed: MakeFault = (dice, atMs) => ({
@@ -44,7 +44,7 @@ const crashed: MakeFault = (dice, atMs) => ({
   restartMs: dice.int(50, 500),
 });
 /** Silences a follower's FencedResource watch. Silencing the leader's would block all grants. */
-const deaf = (_dice: Dice, atMs: number): Fault => ({
+const silenceWatch = (_dice: Dice, atMs: number): Fault => ({
   atMs,
   kind: "watches",
   index: replicas - 1,
@@ -131,7 +131,7 @@ const forgotten: MakeFault = (dice, atMs) => {
     reset: false,
   } as const;
   return [
-    deaf(dice, atMs),
+    silenceWatch(dice, atMs),
     { atMs: atMs + 10, kind: "move", resource, back: false },
     { atMs: atMs + laterMs, kind: "stall", trigger },
     { atMs: atMs + laterMs, kind: "put-back", resource, backMs: laterMs + dice.int(0, 200), forced: false },
@@ -178,7 +178,7 @@ const series = (dice: Dice, { makers, restMs }: Cluster): Fault[] => {
     atMs += dice.chance(0.6) ? dice.int(0, 150) : dice.int(150, restMs);
     const fault = dice.pick(...makers)(dice, atMs);
     if (Array.isArray(fault) || fault.trigger !== undefined || dice.chance(0.5)) return fault;
-    const trigger = triggerOf(dice, dice.int(0, replicas - 1));
+    const trigger = drawTrigger(dice, dice.int(0, replicas - 1));
     return { ...fault, trigger: { ...trigger, holdMs: Math.min(trigger.holdMs, 2_000) } };
   });
   return all.flat().toSorted((a, b) => a.atMs - b.atMs);
@@ -226,7 +226,7 @@ export const clusteredPlanOf = (seed: number, turn: number, dice: Dice): Plan =>
         startMs: dice.int(150, 600),
         rate: 1,
         turns: dice.many(dice.int(8, 16), () => ({
-          ...(dice.chance(0.9) ? quickTurnOf(dice) : turnOf(dice, 1_500)),
+          ...(dice.chance(0.9) ? drawQuickTurn(dice) : drawTurn(dice, 1_500)),
           end: dice.chance(0.97) ? "release" : "crash",
         })),
       }),

@@ -1,9 +1,9 @@
 /** Generates common faults and worker behavior. */
 import type { Dice } from "../dice.ts";
-import type { Trouble } from "../network.ts";
+import type { LinkFaults } from "../network.ts";
 import type { Fault, ResourcePlan, Trigger, Turn } from "../plan.ts";
 
-export const turnOf = (dice: Dice, durationMs: number): Turn => ({
+export const drawTurn = (dice: Dice, durationMs: number): Turn => ({
   thinkMs: dice.int(0, 3_000),
   waitMs: dice.chance(0.3) ? dice.int(0, 8_000) : undefined,
   effects: dice.many(dice.int(1, 4), () => ({
@@ -15,7 +15,7 @@ export const turnOf = (dice: Dice, durationMs: number): Turn => ({
 });
 
 /** A short hold. Frequent ownership transfers make replicas race on the Lease and the sequence. */
-export const quickTurnOf = (dice: Dice): Turn => ({
+export const drawQuickTurn = (dice: Dice): Turn => ({
   thinkMs: dice.int(0, 100),
   waitMs: dice.chance(0.1) ? dice.int(0, 1_000) : undefined,
   effects: [{ afterMs: dice.int(1, 150), transactionMs: dice.chance(0.1) ? dice.int(1, 500) : 0 }],
@@ -23,8 +23,8 @@ export const quickTurnOf = (dice: Dice): Turn => ({
   end: dice.chance(0.9) ? "release" : dice.pick("crash", "abandon"),
 });
 
-const someTrouble = (dice: Dice): Partial<Trouble> =>
-  dice.pick<Partial<Trouble>>(
+const someTrouble = (dice: Dice): Partial<LinkFaults> =>
+  dice.pick<Partial<LinkFaults>>(
     { cutThere: true, cutBack: true },
     { cutThere: true },
     { cutBack: true },
@@ -46,7 +46,7 @@ export const faultKinds = [
 ] as const;
 type FaultKind = (typeof faultKinds)[number];
 
-export interface Cast {
+export interface FaultContext {
   /** Contended runs repeat a few kinds, which makes rare combinations more likely. */
   kinds: [FaultKind, ...FaultKind[]];
   replicas: number;
@@ -58,21 +58,21 @@ export interface Cast {
 }
 
 /** Draws a timed fault or one triggered by a protocol step, because most races occur between steps. */
-export const faultOf = (dice: Dice, cast: Cast): Fault => {
+export const drawFault = (dice: Dice, cast: FaultContext): Fault => {
   const fault = timedFault(dice, cast);
   if (!dice.chance(0.4)) return fault;
   const index = "who" in fault && fault.who === "replica" ? fault.index : dice.int(0, cast.replicas - 1);
-  return { ...fault, trigger: triggerOf(dice, index) };
+  return { ...fault, trigger: drawTrigger(dice, index) };
 };
 
-export const triggerOf = (dice: Dice, index: number): Trigger => {
+export const drawTrigger = (dice: Dice, index: number): Trigger => {
   const when = dice.pick<Trigger["when"]>("read", "there", "back", "advance", "advanced", "reopen");
   const holdMs = dice.pick(0, dice.int(1, 500), dice.int(500, 6_000), 11_000);
   const of = dice.pick<Trigger["of"]>("anything", "leases", "grants", "makes");
   return { index, when, of, holdMs, late: dice.chance(0.3), reset: dice.chance(0.5) };
 };
 
-const timedFault = (dice: Dice, cast: Cast): Fault => {
+const timedFault = (dice: Dice, cast: FaultContext): Fault => {
   const atMs = dice.int(500, cast.untilMs);
   const who = dice.pick("replica", "worker");
   const index = dice.int(0, (who === "replica" ? cast.replicas : cast.workers) - 1);

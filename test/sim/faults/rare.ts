@@ -1,9 +1,9 @@
 /** Draws the rare faults of a run. */
 import type { Dice } from "../dice.ts";
 import { type Fault, rogueCalls } from "../plan.ts";
-import type { Cast } from "./common.ts";
+import type { FaultContext } from "./common.ts";
 
-export const rareFaultOf = (dice: Dice, cast: Cast): Fault => {
+export const drawRareFault = (dice: Dice, cast: FaultContext): Fault => {
   const atMs = dice.int(2_000, cast.untilMs);
   const resource = dice.int(0, cast.resources.length - 1);
   const guarded = cast.resources[resource]?.boundary === "OnGrant";

@@ -1,18 +1,18 @@
 /** Calls from misbehaving clients. */
-import { attemptOf, believable, validCredit } from "../../../src/core/lease.ts";
+import { attemptOf, maxPlausibleGap, validTokenRange } from "../../../src/core/lease.ts";
 import { lastToken, type Token } from "../../../src/core/token.ts";
 import { makeCoordinatorClient } from "../../../src/holder/client.ts";
 import { makeHolder } from "../../../src/holder/holder.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
-import { answered, answerLost } from "../../harness/in-memory/faults.ts";
-import type { SeenRequest } from "../../../src/dev/memapi/memapi.ts";
+import { respondWithStatus, responseLost } from "../../harness/in-memory/faults.ts";
+import type { RecordedRequest } from "../../../src/dev/memapi/memapi.ts";
 import { makeSimHttp, serve } from "../coordinator-http.ts";
 import type { RogueCall } from "../plan.ts";
 import { namespace, type Sim, type SimResource } from "../sim.ts";
 import { type Later, adminDelayMs, leaseOf, removeLease, sequenceOf, fromFenceline } from "./admin-edits.ts";
 
 /** A raw client, pinned to one replica so that its calls race with each other. */
-export const strangerAs = ({ workerDeps, network, stranger }: Sim, identity: string, pick = 0) =>
+export const makeRawClient = ({ workerDeps, network, stranger }: Sim, identity: string, pick = 0) =>
   makeCoordinatorClient({
     http: makeSimHttp(workerDeps, { actor: stranger, link: network.link(), identity, pick: () => pick }),
     clock: stranger.clock,
@@ -20,9 +20,9 @@ export const strangerAs = ({ workerDeps, network, stranger }: Sim, identity: str
 
 /** Waits up to 5 s for the resource to have a holder, and returns it. */
 export const heldBy = async (sim: Sim, resource: SimResource) => {
-  for (let patience = 50; patience > 0; patience -= 1) {
+  for (let pollsLeft = 50; pollsLeft > 0; pollsLeft -= 1) {
     const view = (await leaseOf(sim, resource))?.view;
-    const credit = view === undefined ? undefined : validCredit(view);
+    const credit = view === undefined ? undefined : validTokenRange(view);
     if (view?.holder !== undefined && credit !== undefined)
       return {
         identity: view.holder.slice(0, view.holder.lastIndexOf("/")),
@@ -36,7 +36,7 @@ export const heldBy = async (sim: Sim, resource: SimResource) => {
 
 export const callMs = 3_000;
 
-const vacates = (seen: SeenRequest) =>
+const vacates = (seen: RecordedRequest) =>
   fromFenceline(seen) && (seen.request.body?.includes('"holderIdentity":""') ?? false);
 
 export const rogueCall = async (
@@ -45,7 +45,7 @@ export const rogueCall = async (
   call: RogueCall,
   after: Later,
 ): Promise<void> => {
-  const as = (identity: string) => strangerAs(sim, identity);
+  const as = (identity: string) => makeRawClient(sim, identity);
   const { key } = resource;
   const attempt = `stray-${(sim.started.rogueCalls += 1)}`;
   const showHigher = (above: bigint) => {
@@ -81,7 +81,7 @@ export const rogueCall = async (
       const reason = call === "again, refused" ? "Forbidden" : "TooManyRequests";
       const unsupported = call === "again, unsupported" && resource.plan.boundary === "OnGrant";
       const denied = { verb: "update", resource: "leases", when: fromFenceline };
-      const end = unsupported ? () => {} : sim.api.fault(denied, answered(reason), Infinity);
+      const end = unsupported ? () => {} : sim.api.fault(denied, respondWithStatus(reason), Infinity);
       after(1_000, end);
       if (unsupported) {
         resource.spec.unsupported = true;
@@ -93,13 +93,13 @@ export const rogueCall = async (
       return sim.apply(resource);
     }
     case "token far too high":
-      await showHigher((view?.credit?.ceiling ?? 0n) + 2n * believable);
+      await showHigher((view?.credit?.ceiling ?? 0n) + 2n * maxPlausibleGap);
       return;
     case "token too high, no Lease": {
       // Sequence writes also fail, so the replica must remember the reported token.
       const found = await sequenceOf(sim, resource);
       const wrote = { verb: "update", resource: "fencedsequences/status", when: fromFenceline };
-      const end = sim.api.fault(wrote, answered("Forbidden"), 100);
+      const end = sim.api.fault(wrote, respondWithStatus("Forbidden"), 100);
       after(500, end);
       await removeLease(sim, resource);
       await showHigher(BigInt(found?.status.ceiling ?? "0") + 5n);
@@ -123,7 +123,7 @@ export const rogueCall = async (
       return removeLease(sim, resource);
     }
     case "force, answer lost": {
-      const end = sim.api.fault({ verb: "update", resource: "leases", when: vacates }, answerLost);
+      const end = sim.api.fault({ verb: "update", resource: "leases", when: vacates }, responseLost);
       after(adminDelayMs, end);
       if ((await heldBy(sim, resource)) !== undefined) await as("user:ann").force(key, "as planned", callMs);
       return;
@@ -180,7 +180,7 @@ export const rogueCall = async (
 
 /** Acquires the resource and releases it after `heldMs`. */
 export const holdShortly = async (sim: Sim, { key }: SimResource, identity: string, heldMs = 0) => {
-  const client = strangerAs(sim, identity);
+  const client = makeRawClient(sim, identity);
   const attempt = `${identity}-${(sim.started.rogueCalls += 1)}`;
   const asked = await client.acquire(key, { attempt, waitMs: 5_000 }, 2 * callMs);
   await sim.time.sleep(heldMs);

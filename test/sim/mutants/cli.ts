@@ -18,8 +18,8 @@ const { values, positionals } = parseArgs({
   options: { seeds: { type: "string", default: "2000" } },
   allowPositionals: true,
 });
-const strange = positionals.find((name) => !mutants.some((mutant) => mutant.name === name));
-if (strange !== undefined) throw new Error(`there is no mutant ${strange}`);
+const unknownName = positionals.find((name) => !mutants.some((mutant) => mutant.name === name));
+if (unknownName !== undefined) throw new Error(`there is no mutant ${unknownName}`);
 
 const known = rowsOf(await readFile(pageFile, "utf8").catch(() => ""));
 const kills = new Map<string, Killed>(known);
@@ -36,7 +36,7 @@ const findKill = async (mutant: Mutant): Promise<Killed | undefined> => {
   return (await searchSeeds(mutant, seed, last, clusterPeriod)) ?? searchSeeds(mutant, 1, count);
 };
 
-const look = async (mutant: Mutant) => {
+const recordKill = async (mutant: Mutant) => {
   const killed = await findKill(mutant);
   if (killed === undefined) {
     survivors.push(mutant.name);
@@ -51,7 +51,7 @@ const look = async (mutant: Mutant) => {
   );
 };
 const worker = async () => {
-  for (let mutant = left.shift(); mutant !== undefined; mutant = left.shift()) await look(mutant);
+  for (let mutant = left.shift(); mutant !== undefined; mutant = left.shift()) await recordKill(mutant);
 };
 await Promise.all(Array.from({ length: availableParallelism() }, worker));
 process.exitCode = survivors.length > 0 ? 1 : 0;

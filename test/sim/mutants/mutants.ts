@@ -16,7 +16,7 @@ export interface Mutant {
   /** `liveness`, `effect` and `task` mutants run in their own simulations. */
   kind: "rule" | "slip" | "liveness" | "effect" | "task";
   /** Description of the removed rule or the defect. */
-  says: string;
+  description: string;
   edits: Edit[];
 }
 
@@ -38,26 +38,41 @@ const tasks = "src/core/task.ts";
 /** The simulated boundary, which implements the protocol's boundary rules. */
 const boundary = "test/sim/boundary.ts";
 
-const rule = (name: string, says: string, ...edits: Edit[]): Mutant => ({ name, kind: "rule", says, edits });
-const slip = (name: string, says: string, ...edits: Edit[]): Mutant => ({ name, kind: "slip", says, edits });
+const rule = (name: string, says: string, ...edits: Edit[]): Mutant => ({
+  name,
+  kind: "rule",
+  description: says,
+  edits,
+});
+const slip = (name: string, says: string, ...edits: Edit[]): Mutant => ({
+  name,
+  kind: "slip",
+  description: says,
+  edits,
+});
 const effect = (name: string, says: string, ...edits: Edit[]): Mutant => ({
   name,
   kind: "effect",
-  says,
+  description: says,
   edits,
 });
 
-const task = (name: string, says: string, ...edits: Edit[]): Mutant => ({ name, kind: "task", says, edits });
+const task = (name: string, says: string, ...edits: Edit[]): Mutant => ({
+  name,
+  kind: "task",
+  description: says,
+  edits,
+});
 
 const liveness = (name: string, says: string, ...edits: Edit[]): Mutant => ({
   name,
   kind: "liveness",
-  says,
+  description: says,
   edits,
 });
 
 /** Source for a boundary whose advance reports success but does nothing. */
-const deaf = (guarded: string) =>
+const withoutAdvance = (guarded: string) =>
   `{ ...${guarded}, access: { ...${guarded}.access, boundary: { advance: async () => ({ outcome: "ok" }) } } as never }`;
 
 const unconditional = edit(client, "if (!uid || !resourceVersion)", "if (name === undefined)");
@@ -107,8 +122,8 @@ export const mutants: readonly Mutant[] = [
     unconditional,
     edit(
       leases,
-      "metadata: { ...object.metadata, annotations: notes },",
-      "metadata: { ...object.metadata, uid: undefined, annotations: notes } as unknown as typeof object.metadata,",
+      "metadata: { ...object.metadata, annotations: annotationValues },",
+      "metadata: { ...object.metadata, uid: undefined, annotations: annotationValues } as unknown as typeof object.metadata,",
     ),
   ),
   rule(
@@ -202,7 +217,7 @@ export const mutants: readonly Mutant[] = [
     edit(
       commit,
       "return advanceBoundary(deps, guarded, { lease: written.object });",
-      `return advanceBoundary(deps, ${deaf("guarded")}, { lease: written.object });`,
+      `return advanceBoundary(deps, ${withoutAdvance("guarded")}, { lease: written.object });`,
     ),
   ),
   rule(
@@ -211,7 +226,7 @@ export const mutants: readonly Mutant[] = [
     edit(
       acquire,
       "return advanceBoundary(deps, { ...acquisition, ...guarded }, { lease: written.object });",
-      `return advanceBoundary(deps, { ...acquisition, ...${deaf("guarded")} }, { lease: written.object });`,
+      `return advanceBoundary(deps, { ...acquisition, ...${withoutAdvance("guarded")} }, { lease: written.object });`,
     ),
   ),
   rule(
@@ -220,7 +235,7 @@ export const mutants: readonly Mutant[] = [
     edit(
       commit,
       "return advanceBoundary(deps, guarded, now);",
-      `return advanceBoundary(deps, ${deaf("guarded")}, now);`,
+      `return advanceBoundary(deps, ${withoutAdvance("guarded")}, now);`,
     ),
   ),
   rule(
@@ -260,8 +275,8 @@ export const mutants: readonly Mutant[] = [
     ),
     edit(
       leases,
-      "const uid = notes[leaseAnnotations.creditUid];",
-      'const named = notes[leaseAnnotations.creditUid];\n  const uid = named === "its own" ? metadata.uid : named;',
+      "const uid = annotationValues[leaseAnnotations.creditUid];",
+      'const named = annotationValues[leaseAnnotations.creditUid];\n  const uid = named === "its own" ? metadata.uid : named;',
     ),
   ),
   rule(
@@ -370,7 +385,7 @@ export const mutants: readonly Mutant[] = [
     "a renewal requires a valid reserved token range",
     edit(
       lease,
-      "const credit = validCredit(lease);\n  if (credit !== undefined && lease.holder === me && credit",
+      "const credit = validTokenRange(lease);\n  if (credit !== undefined && lease.holder === me && credit",
       "const credit = lease.credit;\n  if (credit !== undefined && lease.holder === me && credit",
     ),
   ),
@@ -379,8 +394,8 @@ export const mutants: readonly Mutant[] = [
     "lease loss is reported only after an uncached read",
     edit(
       keep,
-      'const hopeful = cached !== undefined && renewal(cached.lease.view, me, token).kind === "renew";',
-      "const hopeful = cached !== undefined;",
+      'const useCached = cached !== undefined && renewal(cached.lease.view, me, token).kind === "renew";',
+      "const useCached = cached !== undefined;",
     ),
   ),
   rule(
@@ -500,7 +515,7 @@ export const mutants: readonly Mutant[] = [
       commit,
       'case "conflict":\n    case "gone":',
       `case "conflict":
-      return advanceBoundary(deps, ${deaf("guarded")}, {
+      return advanceBoundary(deps, ${withoutAdvance("guarded")}, {
         lease: { ...known.lease, view: { ...view, holder: me, credit: { uid: view.uid, ...block } } },
       });
     case "gone":`,
@@ -736,8 +751,8 @@ export const mutants: readonly Mutant[] = [
     "exit code 0 does not count as success after the lease was lost",
     edit(
       "src/controller/task/end.ts",
-      'if (right === "lost")',
-      'if (right === "lost" && work.kind !== "done")',
+      'if (leaseState === "lost")',
+      'if (leaseState === "lost" && work.kind !== "done")',
     ),
     edit("src/controller/task/end.ts", "if (hasLostLease(pod))", "if (false)"),
   ),

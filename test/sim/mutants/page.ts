@@ -6,7 +6,7 @@ import { type Mutant, mutants } from "./mutants.ts";
 export const pageFile = join(import.meta.dirname, "../../../docs/development/mutants.md");
 
 const row = (mutant: Mutant, { seed, invariant, message }: Killed): string =>
-  `| \`${mutant.name}\` | ${mutant.says} | ${seed} | ${invariant} | ${message} |`;
+  `| \`${mutant.name}\` | ${mutant.description} | ${seed} | ${invariant} | ${message} |`;
 
 const table = (kind: Mutant["kind"], kills: ReadonlyMap<string, Killed>): string =>
   mutants
@@ -24,7 +24,7 @@ const survivors = (kills: ReadonlyMap<string, Killed>): string => {
 
 No seed tried so far kills these mutants. Their rules are covered by the model and by dedicated tests instead.
 
-${left.map(({ name, says }) => `- \`${name}\`: ${says}`).join("\n")}
+${left.map(({ name, description: says }) => `- \`${name}\`: ${says}`).join("\n")}
 `;
 };
 

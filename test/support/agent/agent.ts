@@ -13,7 +13,7 @@ export interface AgentOptions {
   caFile: string;
   tokenFile: string;
   /** Directory that replaces the pod's volumes and outlives the process. */
-  folder: string;
+  directory: string;
   resources?: string;
   namespace?: string;
   env?: Record<string, string>;
@@ -51,7 +51,7 @@ export interface AgentProcess {
 const live = new Set<ChildProcess>();
 
 /** Kills any agents left running, including paused ones. */
-export const endAgents = (): void => {
+export const killAgents = (): void => {
   for (const child of live) child.kill("SIGKILL");
 };
 
@@ -59,7 +59,7 @@ const pool = new Agent({ keepAlive: false });
 
 const call = (port: number, method: string, path: string, body?: unknown): Promise<Reply> => {
   const { promise, resolve, reject } = Promise.withResolvers<Reply>();
-  const asked = request({ agent: pool, host: "127.0.0.1", port, method, path }, (response) => {
+  const outgoing = request({ agent: pool, host: "127.0.0.1", port, method, path }, (response) => {
     let text = "";
     response.setEncoding("utf8");
     response.on("data", (part: string) => (text += part));
@@ -71,14 +71,14 @@ const call = (port: number, method: string, path: string, body?: unknown): Promi
       resolve({ status: response.statusCode ?? 0, type, body, text });
     });
   });
-  asked.on("error", reject);
-  asked.end(typeof body === "object" ? JSON.stringify(body) : body);
+  outgoing.on("error", reject);
+  outgoing.end(typeof body === "object" ? JSON.stringify(body) : body);
   return promise;
 };
 
 export const startAgent = async (options: AgentOptions): Promise<AgentProcess> => {
-  const { folder, namespace = "shop", resources = "orders" } = options;
-  await mkdir(folder, { recursive: true });
+  const { directory, namespace = "shop", resources = "orders" } = options;
+  await mkdir(directory, { recursive: true });
   const child = spawn(process.execPath, [...(options.nodeArgs ?? []), script, "agent"], {
     env: {
       PATH: process.env["PATH"],
@@ -87,8 +87,8 @@ export const startAgent = async (options: AgentOptions): Promise<AgentProcess> =
       FENCELINE_TOKEN_FILE: options.tokenFile,
       FENCELINE_NAMESPACE: namespace,
       FENCELINE_RESOURCES: resources,
-      FENCELINE_DIR: join(folder, "app"),
-      FENCELINE_STATE_DIR: join(folder, "state"),
+      FENCELINE_DIR: join(directory, "app"),
+      FENCELINE_STATE_DIR: join(directory, "state"),
       FENCELINE_LOCAL_PORT: "0",
       FENCELINE_PROBE_PORT: "0",
       ...options.env,
@@ -132,6 +132,6 @@ export const startAgent = async (options: AgentOptions): Promise<AgentProcess> =
       await expect.poll(now, { timeout: 20_000, interval: 20 }).toBe(state);
       return holding;
     },
-    file: (name) => readFile(join(folder, "app", name), "utf8").catch(() => undefined),
+    file: (name) => readFile(join(directory, "app", name), "utf8").catch(() => undefined),
   };
 };

@@ -41,11 +41,11 @@ export const loadImage = async (lab: NodesLab, tag: string): Promise<void> => {
 
 /** Loads a stand-in for the image `postgres:17` onto every node. */
 export const loadPostgresImage = async (lab: NodesLab): Promise<void> => {
-  const folder = await mkdtemp(path.join(tmpdir(), "fenceline-psql-"));
-  const archive = path.join(folder, "postgres.tar");
+  const directory = await mkdtemp(path.join(tmpdir(), "fenceline-psql-"));
+  const archive = path.join(directory, "postgres.tar");
   await writePostgresImage(archive, serverPrograms());
   for (const node of lab.nodes) await node.load(archive);
-  await rm(folder, { recursive: true });
+  await rm(directory, { recursive: true });
 };
 
 /** Installs or upgrades the chart with these values and waits until it is ready. */
@@ -66,12 +66,12 @@ export const upgrade = (lab: NodesLab, tag: string, values: object = {}): Promis
   ]);
 
 /** Installs the chart if necessary. All test files in a run share the installation. */
-export const installed = async (lab: NodesLab): Promise<void> => {
-  const there = await helm(lab, ["status", release]).catch((error: unknown) => {
+export const ensureInstalled = async (lab: NodesLab): Promise<void> => {
+  const releaseStatus = await helm(lab, ["status", release]).catch((error: unknown) => {
     if (error instanceof ExecError) return undefined;
     throw error;
   });
-  if (there !== undefined) return;
+  if (releaseStatus !== undefined) return;
   await loadImage(lab, "0.1.0");
   await upgrade(lab, "0.1.0");
 };

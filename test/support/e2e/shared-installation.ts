@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, inject } from "vitest";
 import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
 import type { PostgresServer } from "../../harness/postgres-servers/server.ts";
-import { installed } from "./installation.ts";
+import { ensureInstalled } from "./installation.ts";
 import { openShops, type Shop, startReachable } from "./shop.ts";
 
 /** Ensures that Fenceline is installed and starts one PostgreSQL server for the test file. */
@@ -9,7 +9,7 @@ export const sharedInstallation = (lab: NodesLab) => {
   let server: PostgresServer;
   beforeAll(async () => {
     server = await startReachable(inject("postgres"));
-    await installed(lab);
+    await ensureInstalled(lab);
   });
   afterAll(() => server?.[Symbol.asyncDispose]());
   const shops = (count: number, lease?: object): Promise<Shop[]> => openShops(lab, server, count, lease);

@@ -16,7 +16,7 @@ import { type PostgresServer, startServer } from "../../harness/postgres-servers
 import { type FencedDatabase, fencedDatabase } from "../postgres/world.ts";
 import type { Lab as PostgresLab } from "../../harness/postgres-servers/lab.ts";
 
-const patienceMs = 90_000;
+const timeoutMs = 90_000;
 
 /** Starts a PostgreSQL server that pods can reach. */
 export const startReachable = (lab: PostgresLab): Promise<PostgresServer> =>
@@ -217,7 +217,7 @@ export class Shop {
 
   /** Waits until the Job's pod is scheduled and returns it. */
   async pod(job: string): Promise<PodStatus> {
-    return until(`the pod of ${job} to be on a node`, patienceMs, async () =>
+    return until(`the pod of ${job} to be on a node`, timeoutMs, async () =>
       (await this.pods(job)).find(({ spec }) => spec.nodeName !== undefined),
     );
   }
@@ -279,7 +279,7 @@ export class Shop {
     const { metadata } = await this.pod(job);
     return until(
       `${metadata.name} to write`,
-      patienceMs,
+      timeoutMs,
       async () => (await this.rows()).findLast(({ pod }) => pod === metadata.name)?.token,
     );
   }
@@ -295,13 +295,17 @@ export class Shop {
 
   /** Waits until the holder has renewed this many times. */
   async renews(times: number): Promise<void> {
-    const look = async () => {
+    const readRenewTime = async () => {
       const text = await this.#get("apis/coordination.k8s.io/v1", `leases/fenceline-${this.name}`);
       return (JSON.parse(text) as { spec: { renewTime: string } }).spec.renewTime;
     };
     for (let count = 0; count < times; count += 1) {
-      const before = await look();
-      await until(`${this.resource} to be renewed`, patienceMs, async () => (await look()) !== before);
+      const before = await readRenewTime();
+      await until(
+        `${this.resource} to be renewed`,
+        timeoutMs,
+        async () => (await readRenewTime()) !== before,
+      );
     }
   }
 

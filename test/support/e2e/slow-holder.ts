@@ -11,10 +11,10 @@ const shared = "/var/run/fenceline";
 
 /** Returns the IPs of the coordinator's Service and pods. */
 const coordinator = async (lab: NodesLab): Promise<string[]> => {
-  const ask = (what: string, path: string) =>
+  const getField = (what: string, path: string) =>
     lab.kubectl(["get", ...what.split(" "), "-n", "fenceline-system", `-o=jsonpath={${path}}`]);
-  const service = await ask("service/fenceline", ".spec.clusterIP");
-  const pods = await ask("pods -l app.kubernetes.io/name=fenceline", ".items[*].status.podIP");
+  const service = await getField("service/fenceline", ".spec.clusterIP");
+  const pods = await getField("pods -l app.kubernetes.io/name=fenceline", ".items[*].status.podIP");
   return [service, ...pods.split(" ")];
 };
 
@@ -39,7 +39,7 @@ const occupy = async (
 };
 
 /** Blocks the containers' event loops. */
-export const crowd = async (pod: PodHandle, containers: readonly string[]): Promise<Fault> => {
+export const blockEventLoop = async (pod: PodHandle, containers: readonly string[]): Promise<Fault> => {
   const over = await pod.file(agent, `${shared}/over`);
   const turn = "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)";
   const loop = `while (!process.getBuiltinModule("node:fs").existsSync("${shared}/over")) ${turn}`;
@@ -59,5 +59,5 @@ export const causes: Record<string, (lab: NodesLab, pod: PodHandle) => Promise<F
   "CPU starvation": (_, pod) => pod.starve(...both),
   "network partition": cutFromCoordinator,
   "I/O wait": (_, pod) => stall(pod, both),
-  "blocked event loop": (_, pod) => crowd(pod, both),
+  "blocked event loop": (_, pod) => blockEventLoop(pod, both),
 };

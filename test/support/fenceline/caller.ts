@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { Agent, request } from "undici";
 
 /** A coordinator response. A non-JSON body is returned as `{ text }`. */
-export interface Answer {
+export interface CallerResponse {
   status: number;
   headers: Record<string, string | string[] | undefined>;
   body: Record<string, unknown>;
@@ -15,11 +15,14 @@ export interface Caller {
     path: string,
     body: unknown,
     more?: { headers?: Record<string, string>; raw?: string },
-  ): Promise<Answer>;
-  get(path: string): Promise<Answer>;
-  acquire(resource: string, body?: { attempt?: string; waitMs?: number; label?: string }): Promise<Answer>;
-  renew(resource: string, held: Held): Promise<Answer>;
-  release(resource: string, held: Held): Promise<Answer>;
+  ): Promise<CallerResponse>;
+  get(path: string): Promise<CallerResponse>;
+  acquire(
+    resource: string,
+    body?: { attempt?: string; waitMs?: number; label?: string },
+  ): Promise<CallerResponse>;
+  renew(resource: string, held: Held): Promise<CallerResponse>;
+  release(resource: string, held: Held): Promise<CallerResponse>;
   close(): Promise<void>;
 }
 
@@ -34,7 +37,7 @@ export const pathOf = (resource: string): string => {
 };
 
 /** Extracts the attempt and token from an acquire response. */
-export const heldBy = ({ body }: Answer): Held => ({
+export const heldBy = ({ body }: CallerResponse): Held => ({
   attempt: String(body["attempt"]),
   token: String(body["token"]),
 });
@@ -55,7 +58,7 @@ export const makeCaller = ({
     path: string,
     body: string | undefined,
     headers: Record<string, string>,
-  ): Promise<Answer> => {
+  ): Promise<CallerResponse> => {
     const answer = await request(`${server}${path}`, {
       dispatcher,
       method,

@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { request } from "undici";
 import type { Controller } from "./install.ts";
 
-export interface Front extends AsyncDisposable {
+export interface LoadBalancer extends AsyncDisposable {
   /** `https://127.0.0.1:PORT`. TLS is passed through to the controller. */
   readonly server: string;
   add(controller: Controller): void;
@@ -15,7 +15,7 @@ export interface Front extends AsyncDisposable {
 }
 
 /** Readiness probe interval. A controller that does not respond is not ready. */
-const probeEveryMs = 200;
+const probeIntervalMs = 200;
 
 const isReady = async ({ ops }: Controller): Promise<boolean> => {
   try {
@@ -27,7 +27,7 @@ const isReady = async ({ ops }: Controller): Promise<boolean> => {
   }
 };
 
-export const startFront = async (first: readonly Controller[]): Promise<Front> => {
+export const startLoadBalancer = async (first: readonly Controller[]): Promise<LoadBalancer> => {
   const all = new Set(first);
   let ready: Controller[] = [...first];
   let turn = 0;
@@ -63,7 +63,7 @@ export const startFront = async (first: readonly Controller[]): Promise<Front> =
     const verdicts = await Promise.all([...all].map(async (one) => ({ one, ok: await isReady(one) })));
     ready = verdicts.filter(({ one, ok }) => ok && all.has(one)).map(({ one }) => one);
   };
-  const timer = setInterval(() => void probe(), probeEveryMs);
+  const timer = setInterval(() => void probe(), probeIntervalMs);
   return {
     server: `https://127.0.0.1:${(listener.address() as AddressInfo).port}`,
     add: (controller) => void all.add(controller),

@@ -27,13 +27,13 @@ export const install = async (cluster: Cluster): Promise<void> => {
     "-f",
     path.join(root, "crds"),
   ]);
-  for (const folder of ["deploy/rbac", "deploy/policies"])
-    await cluster.kubectl(["apply", "--server-side", "--force-conflicts", "-f", path.join(root, folder)]);
-  await until("the policies to be in force", 30_000, () => refused(cluster));
+  for (const directory of ["deploy/rbac", "deploy/policies"])
+    await cluster.kubectl(["apply", "--server-side", "--force-conflicts", "-f", path.join(root, directory)]);
+  await until("the policies to be in force", 30_000, () => arePoliciesEnforced(cluster));
 };
 
 /** Checks whether a forbidden Lease is denied yet, because admission policies take effect asynchronously. */
-const refused = async (cluster: Cluster): Promise<boolean> => {
+const arePoliciesEnforced = async (cluster: Cluster): Promise<boolean> => {
   const foreign = {
     apiVersion: "coordination.k8s.io/v1",
     kind: "Lease",
@@ -119,9 +119,9 @@ export const startController = async (
   options: ControllerOptions = {},
 ): Promise<Controller> => {
   const replica = options.replica ?? "controller-0";
-  const folder = path.join(cluster.access.cache, `${replica}-${crypto.randomUUID()}`);
-  await mkdir(folder, { recursive: true });
-  const file = (name: string) => path.join(folder, name);
+  const directory = path.join(cluster.access.cache, `${replica}-${crypto.randomUUID()}`);
+  await mkdir(directory, { recursive: true });
+  const file = (name: string) => path.join(directory, name);
   const certificate = options.certificate ?? coordinatorCertificate();
   await writeFile(file("tls.crt"), certificate.cert);
   await writeFile(file("tls.key"), certificate.key, { mode: 0o600 });

@@ -60,15 +60,15 @@ interface Configuration {
 
 /** Copies a webhook configuration with a new name, limited to these namespaces and using a URL instead of a Service. */
 export const scoped = (
-  made: object,
+  configuration: object,
   name: string,
   namespaces: readonly string[],
   clientConfig: { url: string; caBundle?: string },
   more: object = {},
 ): object => {
-  const { webhooks } = made as Configuration;
+  const { webhooks } = configuration as Configuration;
   return {
-    ...made,
+    ...configuration,
     metadata: { name },
     webhooks: webhooks.map((webhook) => ({
       ...webhook,
@@ -92,7 +92,7 @@ export const registerWebhook = async (
   { prefix = "inject", ...more }: { prefix?: string; reinvocationPolicy?: "Never" } = {},
 ): Promise<string> => {
   const name = `${prefix}-${randomBytes(4).toString("hex")}.fenceline.dev`;
-  const made = injectionWebhook({ systemNamespace, service: systemService });
-  await cluster.apply(scoped(made, name, namespaces, { url, caBundle }, more));
+  const configuration = injectionWebhook({ systemNamespace, service: systemService });
+  await cluster.apply(scoped(configuration, name, namespaces, { url, caBundle }, more));
   return name;
 };

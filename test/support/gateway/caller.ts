@@ -1,7 +1,7 @@
 /** A TLS client that calls the gateway as a worker. */
 import { Agent, request } from "undici";
 
-export interface GatewayAnswer {
+export interface GatewayTestResponse {
   status: number;
   headers: Record<string, string | string[] | undefined>;
   body: string;
@@ -14,7 +14,7 @@ export interface GatewayCaller {
     method: "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE",
     path: string,
     options?: { headers?: Record<string, string | string[]>; body?: string | Buffer; signal?: AbortSignal },
-  ): Promise<GatewayAnswer>;
+  ): Promise<GatewayTestResponse>;
   close(): Promise<void>;
 }
 

@@ -3,24 +3,24 @@ import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 
-export interface Arrived {
+export interface RecordedRequest {
   method: string;
   url: string;
   headers: IncomingHttpHeaders;
   body: string;
 }
 
-type Answerer = (request: IncomingMessage, response: ServerResponse, arrived: Arrived) => void;
+type UpstreamHandler = (request: IncomingMessage, response: ServerResponse, arrived: RecordedRequest) => void;
 
 /** Reports a successful charge for every request, without deduplication. */
-const charges: Answerer = (_request, response, { method }) => {
+const charges: UpstreamHandler = (_request, response, { method }) => {
   response.writeHead(method === "GET" ? 200 : 201, { "content-type": "application/json" });
   response.end(JSON.stringify({ id: "ch_1", paid: true }));
 };
 
 /** Replace `answer` to change the responses. Each request is added to `arrived` once its body is complete. */
 export const startUpstream = async () => {
-  const arrived: Arrived[] = [];
+  const arrived: RecordedRequest[] = [];
   const upstream = { arrived, answer: charges, url: "", [Symbol.asyncDispose]: async () => {} };
   const server = createServer((request, response) => {
     let body = "";

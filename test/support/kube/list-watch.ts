@@ -1,6 +1,6 @@
 import { TransportError } from "../../../src/kube/errors.ts";
 import { LineQueue } from "../../../src/kube/lines.ts";
-import type { HttpAnswer, HttpRequest, Transport } from "../../../src/kube/types.ts";
+import type { KubeHttpResponse, HttpRequest, Transport } from "../../../src/kube/types.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
 
 interface Stored {
@@ -16,7 +16,7 @@ interface Event {
 interface OpenWatch {
   queue: LineQueue;
   /** If true, neither events nor the end of the stream are delivered. */
-  deaf: boolean;
+  stalled: boolean;
   from: number;
 }
 
@@ -24,15 +24,15 @@ interface OpenWatch {
 type Intercept = (
   request: HttpRequest,
   query: URLSearchParams,
-) => HttpAnswer | Error | Promise<never> | undefined;
+) => KubeHttpResponse | Error | Promise<never> | undefined;
 
-const json = (status: number, body: unknown): HttpAnswer => ({
+const json = (status: number, body: unknown): KubeHttpResponse => ({
   status,
   headers: {},
   body: JSON.stringify(body),
 });
 
-export const failure = (code: number, reason: string, message = reason): HttpAnswer =>
+export const failure = (code: number, reason: string, message = reason): KubeHttpResponse =>
   json(code, { kind: "Status", code, reason, message });
 
 export const reset = () => new TransportError(true, "unreachable", "connection reset");
@@ -64,10 +64,10 @@ export const makeListWatchServer = (clock: Clock) => {
     const line = JSON.stringify({ type, object });
     history.push({ revision, line });
     for (const watch of watches)
-      if (!watch.deaf && revision > watch.from) watch.queue.push(Buffer.from(`${line}\n`));
+      if (!watch.stalled && revision > watch.from) watch.queue.push(Buffer.from(`${line}\n`));
   };
 
-  const list = (query: URLSearchParams): HttpAnswer => {
+  const list = (query: URLSearchParams): KubeHttpResponse => {
     const [at = revision, offset = 0] = (query.get("continue") ?? "").split("/").filter(Boolean).map(Number);
     const limit = Number(query.get("limit") ?? Number.MAX_SAFE_INTEGER);
     const all = [...objects.values()].toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name));
@@ -99,7 +99,7 @@ export const makeListWatchServer = (clock: Clock) => {
       }
       const from = Number(query.get("resourceVersion"));
       if (from < compacted) return { ...failure(410, "Expired"), lines: queue.lines() };
-      const watch: OpenWatch = { queue, deaf: false, from };
+      const watch: OpenWatch = { queue, stalled: false, from };
       watches.add(watch);
       const timers: (() => void)[] = [];
       const over = () => {
@@ -112,7 +112,7 @@ export const makeListWatchServer = (clock: Clock) => {
       const seconds = Number(query.get("timeoutSeconds"));
       timers.push(
         clock.timer((seconds - 2) * 1000, () => {
-          if (watch.deaf || !bookmarks || !query.has("allowWatchBookmarks") || from > revision) return;
+          if (watch.stalled || !bookmarks || !query.has("allowWatchBookmarks") || from > revision) return;
           queue.push(
             Buffer.from(
               `${JSON.stringify({ type: "BOOKMARK", object: { metadata: { resourceVersion: String(revision) } } })}\n`,
@@ -120,7 +120,7 @@ export const makeListWatchServer = (clock: Clock) => {
           );
         }),
         clock.timer(seconds * 1000, () => {
-          if (!watch.deaf) queue.end();
+          if (!watch.stalled) queue.end();
         }),
       );
       return { status: 200, headers: {}, lines: queue.lines() };
@@ -170,7 +170,7 @@ export const makeListWatchServer = (clock: Clock) => {
       for (const watch of watches) watch.queue.end();
     },
     silence() {
-      for (const watch of watches) watch.deaf = true;
+      for (const watch of watches) watch.stalled = true;
     },
     withoutBookmarks() {
       bookmarks = false;

@@ -286,9 +286,9 @@ export interface OwnerBypass {
   /** Run as the owner of the table, or as a superuser. */
   open: (names: Names) => string;
   /** The kinds that `findBypasses` reports. Empty if the bypass leaves no trace, so only the DDL guard can stop it. */
-  doors: readonly string[];
+  reportedKinds: readonly string[];
   /** Whether the DDL guard rejects the command. */
-  kept?: true;
+  blockedByDdlGuard?: true;
 }
 
 export const ownerBypasses: readonly OwnerBypass[] = [
@@ -296,15 +296,15 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     name: "ALTER TABLE … DISABLE TRIGGER",
     who: "owner",
     open: ({ table }) => `alter table ${table} disable trigger fenceline_statement`,
-    doors: ["trigger"],
-    kept: true,
+    reportedKinds: ["trigger"],
+    blockedByDdlGuard: true,
   },
   {
     name: "ALTER TABLE … ENABLE TRIGGER, no longer ALWAYS",
     who: "owner",
     open: ({ table }) => `alter table ${table} enable trigger user`,
-    doors: ["trigger"],
-    kept: true,
+    reportedKinds: ["trigger"],
+    blockedByDdlGuard: true,
   },
   {
     name: "DISABLE TRIGGER, a write, ENABLE ALWAYS TRIGGER",
@@ -312,15 +312,15 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     open: ({ table }) =>
       `alter table ${table} disable trigger fenceline_statement; update ${table} set v = 'x';
        alter table ${table} enable always trigger fenceline_statement`,
-    doors: [],
-    kept: true,
+    reportedKinds: [],
+    blockedByDdlGuard: true,
   },
   {
     name: "DROP TRIGGER",
     who: "owner",
     open: ({ table }) => `drop trigger fenceline_statement on ${table}`,
-    doors: ["trigger"],
-    kept: true,
+    reportedKinds: ["trigger"],
+    blockedByDdlGuard: true,
   },
   {
     name: "CREATE OR REPLACE TRIGGER of the same name",
@@ -329,29 +329,29 @@ export const ownerBypasses: readonly OwnerBypass[] = [
       `create function nod() returns trigger language plpgsql as 'begin return null; end';
        create or replace trigger fenceline_statement after insert or update or delete or truncate on ${table}
          for each statement execute function nod()`,
-    doors: ["trigger"],
-    kept: true,
+    reportedKinds: ["trigger"],
+    blockedByDdlGuard: true,
   },
   {
     name: "CREATE RULE … DO INSTEAD",
     who: "owner",
     open: ({ table }) => `create rule r as on update to ${table} do instead nothing`,
-    doors: ["rule"],
-    kept: true,
+    reportedKinds: ["rule"],
+    blockedByDdlGuard: true,
   },
   {
     name: "ALTER TABLE … TYPE … USING",
     who: "owner",
     open: ({ table }) => `alter table ${table} alter v type varchar(40) using 'x'`,
-    doors: [],
-    kept: true,
+    reportedKinds: [],
+    blockedByDdlGuard: true,
   },
   {
     name: "DROP TABLE, CREATE TABLE",
     who: "owner",
     open: ({ table }) => `drop table ${table}; create table ${table} (id int)`,
-    doors: ["swapped"],
-    kept: true,
+    reportedKinds: ["swapped"],
+    blockedByDdlGuard: true,
   },
   {
     name: "another table takes the name",
@@ -360,8 +360,8 @@ export const ownerBypasses: readonly OwnerBypass[] = [
       `create table ${table}_b (like ${table} including all);
        alter table ${table} rename to ${table.replace("public.", "")}_a;
        alter table ${table}_b rename to ${table.replace("public.", "")}`,
-    doors: ["swapped"],
-    kept: true,
+    reportedKinds: ["swapped"],
+    blockedByDdlGuard: true,
   },
   {
     name: "TRUNCATE of a new partition",
@@ -369,7 +369,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     shape: partitioned,
     open: ({ table }) =>
       `create table ${table}_new partition of ${table} for values from (2000) to (3000); truncate ${table}_new`,
-    doors: ["trigger"],
+    reportedKinds: ["trigger"],
   },
   {
     name: "ATTACH PARTITION of a populated table",
@@ -378,7 +378,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     open: ({ table }) =>
       `create table ${table}_new (like ${table}); insert into ${table}_new values (2001, 'x');
        alter table ${table} attach partition ${table}_new for values from (2000) to (3000)`,
-    doors: ["trigger"],
+    reportedKinds: ["trigger"],
   },
   {
     name: "ATTACH PARTITION to another table, then a write through the new parent",
@@ -386,16 +386,16 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     open: ({ table, other }) =>
       `create table ${other} (like ${table}) partition by range (id);
        alter table ${other} attach partition ${table} for values from (0) to (1000); update ${other} set v = 'x'`,
-    doors: ["whole"],
-    kept: true,
+    reportedKinds: ["whole"],
+    blockedByDdlGuard: true,
   },
   {
     name: "INHERIT another table, then a write through the new parent",
     who: "owner",
     open: ({ table, other }) =>
       `create table ${other} (id int, v text); alter table ${table} inherit ${other}; update ${other} set v = 'x'`,
-    doors: ["whole"],
-    kept: true,
+    reportedKinds: ["whole"],
+    blockedByDdlGuard: true,
   },
   {
     name: "a child that inherits another table too, then a write through the new parent",
@@ -403,16 +403,16 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     shape: inherited,
     open: ({ table, other }) =>
       `create table ${other} (id int, v text); alter table ${table}_child inherit ${other}; update ${other} set v = 'x'`,
-    doors: ["whole"],
-    kept: true,
+    reportedKinds: ["whole"],
+    blockedByDdlGuard: true,
   },
   {
     name: "DETACH PARTITION, and a write to it",
     who: "owner",
     shape: partitioned,
     open: ({ table }) => `alter table ${table} detach partition ${table}_low; delete from ${table}_low`,
-    doors: [],
-    kept: true,
+    reportedKinds: [],
+    blockedByDdlGuard: true,
   },
   {
     name: "new inheritance child",
@@ -420,79 +420,79 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     shape: inherited,
     open: ({ table }) =>
       `create table ${table}_new () inherits (${table}); insert into ${table}_new values (9, 'x')`,
-    doors: ["trigger"],
+    reportedKinds: ["trigger"],
   },
   {
     name: "a worker that owns the table",
     who: "administrator",
     open: ({ table }) => `alter table ${table} owner to worker`,
-    doors: ["owner"],
+    reportedKinds: ["owner"],
   },
   {
     name: "TRIGGER privilege for a worker",
     who: "owner",
     open: ({ table }) => `grant trigger on ${table} to worker`,
-    doors: ["owner"],
+    reportedKinds: ["owner"],
   },
   {
     name: "a worker that is a member of the owner",
     who: "administrator",
     open: () => "grant owner to worker",
-    doors: ["owner"],
+    reportedKinds: ["owner"],
   },
   {
     name: "a worker that is a superuser",
     who: "administrator",
     open: () => "alter role worker superuser",
-    doors: ["role"],
+    reportedKinds: ["role"],
   },
   {
     name: "a worker that can grant itself roles",
     who: "administrator",
     open: () => "alter role worker createrole",
-    doors: ["role"],
+    reportedKinds: ["role"],
   },
   {
     name: "a worker that may advance",
     who: "administrator",
     open: () => "grant fenceline_issuer to worker",
-    doors: ["role"],
+    reportedKinds: ["role"],
   },
   {
     name: "a worker that may execute advance",
     who: "administrator",
     open: () => "grant execute on function fenceline.advance(text, bigint, text, text) to public",
-    doors: ["function", "role"],
+    reportedKinds: ["function", "role"],
   },
   {
     name: "a worker with pg_write_all_data",
     who: "administrator",
     open: () => "grant pg_write_all_data to worker",
-    doors: ["role"],
+    reportedKinds: ["role"],
   },
   {
     name: "a worker that may change high-water marks",
     who: "administrator",
     open: () => "grant update on fenceline.mark to worker",
-    doors: ["role"],
+    reportedKinds: ["role"],
   },
   {
     name: "a worker that may change checkpoints",
     who: "administrator",
     open: () => "grant update on fenceline.checkpoint to worker",
-    doors: ["role"],
+    reportedKinds: ["role"],
   },
   {
     name: "a worker that may read the secret used in claims",
     who: "administrator",
     open: () => "grant select on fenceline.mark to worker",
-    doors: ["role"],
+    reportedKinds: ["role"],
   },
   {
     name: "replacing the guard's trigger function",
     who: "administrator",
     open: () =>
       "create or replace function fenceline.judge() returns trigger language plpgsql as 'begin return null; end'",
-    doors: ["function"],
+    reportedKinds: ["function"],
   },
 ];

@@ -8,7 +8,7 @@ import { type Lab, runProgram } from "../../harness/postgres-servers/lab.ts";
 import type { PostgresServer } from "../../harness/postgres-servers/server.ts";
 import { type FencedDatabase, fencedDatabase, type Guarded, openServer, stateOf } from "./world.ts";
 
-export interface Carriage {
+export interface ImportContext {
   lab: Pick<Lab, "folder">;
   server: PostgresServer;
   db: FencedDatabase;
@@ -16,7 +16,7 @@ export interface Carriage {
   source: FencedDatabase;
 }
 
-export interface Seen {
+export interface ImportResult {
   /** The SQLSTATE of each operation, in order. */
   answers: string[];
   /** Whether any write reached the guarded table. */
@@ -29,7 +29,7 @@ export interface RowImport {
   name: string;
   /** Describes the operations whose SQLSTATEs are reported. */
   tried: string;
-  run: (carriage: Carriage) => Promise<Seen>;
+  run: (context: ImportContext) => Promise<ImportResult>;
   expected: { answers: string[]; landed?: true; doors?: string[] };
 }
 
@@ -46,7 +46,7 @@ let subscriptions = 0;
 /** Replicates a change until the guard rejects it, then checks that it is applied once the guard is removed. */
 const applied =
   (statement: string, shape: (guarded: Guarded) => string = () => "", copy = false) =>
-  async ({ server, db, source }: Carriage): Promise<Seen> => {
+  async ({ server, db, source }: ImportContext): Promise<ImportResult> => {
     const guarded = await db.guarded(42);
     const { table, resource } = guarded;
     subscriptions += 1;
@@ -104,7 +104,7 @@ const tryBoth = async (server: PostgresServer, database: string, { table, resour
 
 const copied =
   (standby: boolean, promote: boolean) =>
-  async ({ server, db }: Carriage): Promise<Seen> => {
+  async ({ server, db }: ImportContext): Promise<ImportResult> => {
     const guarded = await db.guarded(42);
     await using copy = await server.backup(standby);
     await copy.start();
@@ -112,7 +112,7 @@ const copied =
     return { answers: await tryBoth(copy, db.name, guarded), landed: false, doors: [] };
   };
 
-const dump = ({ lab, server }: Carriage, from: FencedDatabase, ...more: string[]): string => {
+const dump = ({ lab, server }: ImportContext, from: FencedDatabase, ...more: string[]): string => {
   subscriptions += 1;
   const file = path.join(lab.folder, `dump-${process.pid}-${subscriptions}`);
   const text = runProgram("pg_dump", ["-d", server.url("postgres", from.name), ...more]);
@@ -121,7 +121,7 @@ const dump = ({ lab, server }: Carriage, from: FencedDatabase, ...more: string[]
 };
 
 /** SQLSTATE of the first error. */
-const restore = ({ server }: Carriage, file: string, database: string, stop = "1"): string => {
+const restore = ({ server }: ImportContext, file: string, database: string, stop = "1"): string => {
   const options = ["-X", "-q", "-v", `ON_ERROR_STOP=${stop}`, "-v", "VERBOSITY=sqlstate", "-o", "/dev/null"];
   try {
     runProgram("psql", [...options, "-f", file, server.url("postgres", database)]);
@@ -133,11 +133,11 @@ const restore = ({ server }: Carriage, file: string, database: string, stop = "1
 };
 
 /** Dumps three different rows from an identical table. */
-const others = async (carriage: Carriage, { table }: Guarded, ...more: string[]): Promise<string> => {
-  await carriage.source.admin.query(
+const others = async (context: ImportContext, { table }: Guarded, ...more: string[]): Promise<string> => {
+  await context.source.admin.query(
     `create table ${table} ${columns}; insert into ${table} (id) values (11), (12), (13)`,
   );
-  return dump(carriage, carriage.source, "--data-only", "-t", table, ...more);
+  return dump(context, context.source, "--data-only", "-t", table, ...more);
 };
 
 export const rowImports: readonly RowImport[] = [
@@ -186,14 +186,14 @@ export const rowImports: readonly RowImport[] = [
   {
     name: "full dump, restored into another database",
     tried: "no token, 42",
-    async run(carriage) {
-      const { server } = carriage;
+    async run(context) {
+      const { server } = context;
       await using from = await fencedDatabase(server);
       const guarded = await from.guarded(42);
       const name = `back_${from.name}`;
-      const file = dump(carriage, from);
+      const file = dump(context, from);
       await server.admin((client) => client.query(`create database ${name}`));
-      const restored = restore(carriage, file, name);
+      const restored = restore(context, file, name);
       if (restored !== "00000") return { answers: [restored], landed: false, doors: [] };
       const answers = await tryBoth(server, name, guarded);
       const back = openServer(server, "issuer", name);
@@ -210,14 +210,14 @@ export const rowImports: readonly RowImport[] = [
   {
     name: "data-only restore, `--data-only`",
     tried: "restore",
-    async run(carriage) {
-      const guarded = await carriage.db.guarded(42);
-      const before = await rowsOf(carriage.db, guarded);
-      const answers = [restore(carriage, await others(carriage, guarded), carriage.db.name)];
+    async run(context) {
+      const guarded = await context.db.guarded(42);
+      const before = await rowsOf(context.db, guarded);
+      const answers = [restore(context, await others(context, guarded), context.db.name)];
       return {
         answers,
-        landed: (await rowsOf(carriage.db, guarded)) !== before,
-        doors: await open(carriage.db, guarded),
+        landed: (await rowsOf(context.db, guarded)) !== before,
+        doors: await open(context.db, guarded),
       };
     },
     expected: { answers: ["FNC02"] },
@@ -225,29 +225,29 @@ export const rowImports: readonly RowImport[] = [
   {
     name: "data-only restore, `--disable-triggers`",
     tried: "restore",
-    async run(carriage) {
-      const guarded = await carriage.db.guarded(42);
-      const before = await rowsOf(carriage.db, guarded);
-      const file = await others(carriage, guarded, "--disable-triggers");
-      const answers = [restore(carriage, file, carriage.db.name)];
-      return { answers, landed: (await rowsOf(carriage.db, guarded)) !== before, doors: [] };
+    async run(context) {
+      const guarded = await context.db.guarded(42);
+      const before = await rowsOf(context.db, guarded);
+      const file = await others(context, guarded, "--disable-triggers");
+      const answers = [restore(context, file, context.db.name)];
+      return { answers, landed: (await rowsOf(context.db, guarded)) !== before, doors: [] };
     },
     expected: { answers: ["42501"] },
   },
   {
     name: "data-only restore, `--disable-triggers`, without the DDL guard",
     tried: "restore",
-    async run(carriage) {
-      const guarded = await carriage.db.guarded(42);
+    async run(context) {
+      const guarded = await context.db.guarded(42);
       const { table, resource } = guarded;
-      const file = await others(carriage, guarded, "--disable-triggers");
-      await using plain = await fencedDatabase(carriage.server);
+      const file = await others(context, guarded, "--disable-triggers");
+      await using plain = await fencedDatabase(context.server);
       await plain.admin.query(dropDdlGuard);
       await plain.admin.query(
         `create table ${table} ${columns}; select fenceline.guard('${table}', '${resource}')`,
       );
       await plain.advance(resource, 42);
-      const answers = [restore(carriage, file, plain.name)];
+      const answers = [restore(context, file, plain.name)];
       const landed = (await rowsOf(plain, guarded)) !== "[]";
       const found = (await open(plain, guarded)).filter(({ state }) => state === "open");
       await plain.admin.query(found[0]?.closeWith ?? "");
@@ -259,11 +259,11 @@ export const rowImports: readonly RowImport[] = [
   {
     name: "one table, `-t`, into a database with the guard but no high-water mark",
     tried: "restore, then a write without a token",
-    async run(carriage) {
-      const guarded = await carriage.db.guarded(42);
-      const file = dump(carriage, carriage.db, "-t", guarded.table);
-      await using other = await fencedDatabase(carriage.server);
-      const restored = restore(carriage, file, other.name);
+    async run(context) {
+      const guarded = await context.db.guarded(42);
+      const file = dump(context, context.db, "-t", guarded.table);
+      await using other = await fencedDatabase(context.server);
+      const restored = restore(context, file, other.name);
       const write = await stateOf(other.admin.query(`update ${guarded.table} set v = 'x'`));
       return { answers: [restored, write], landed: false, doors: [] };
     },
@@ -272,14 +272,14 @@ export const rowImports: readonly RowImport[] = [
   {
     name: "one table, `-t`, into a database without the guard",
     tried: "restore of the triggers, then a write without a token",
-    async run(carriage) {
-      const { server, db } = carriage;
+    async run(context) {
+      const { server, db } = context;
       const guarded = await db.guarded(42);
       const name = `bare_${db.name}`;
       await server.admin((client) => client.query(`create database ${name}`));
-      const restored = restore(carriage, dump(carriage, db, "-t", guarded.table), name);
+      const restored = restore(context, dump(context, db, "-t", guarded.table), name);
       // Continue after errors, as psql does by default.
-      restore(carriage, dump(carriage, db, "-t", guarded.table), name, "0");
+      restore(context, dump(context, db, "-t", guarded.table), name, "0");
       const write = await server.admin(
         (client) => stateOf(client.query(`update ${guarded.table} set v = 'x'`)),
         name,

@@ -5,13 +5,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "pg";
 import { migrations } from "../../../src/postgres/migrations.ts";
-import { ownFunctions } from "../../../src/postgres/schema/functions.ts";
+import { guardFunctions } from "../../../src/postgres/schema/functions.ts";
 import { type FencedDatabase, type Guarded, issuerName, stateOf } from "./world.ts";
 
 export const isolationLevels = ["read committed", "repeatable read", "serializable"] as const;
 export type Isolation = (typeof isolationLevels)[number];
 
-export interface Stressed {
+export interface StressResult {
   advances: number;
   commits: number;
   /** Rejection counts by SQLSTATE. */
@@ -36,8 +36,8 @@ export const stress = async (
   db: FencedDatabase,
   { table, resource }: Guarded,
   { isolation, forMs, untilViolated = false, writers = 8, byHand = false }: StressOptions,
-): Promise<Stressed> => {
-  const result: Stressed = { advances: 0, commits: 0, refusals: {}, violations: 0 };
+): Promise<StressResult> => {
+  const result: StressResult = { advances: 0, commits: 0, refusals: {}, violations: 0 };
   const run = { token: 10, over: false };
   await db.advance(resource, run.token);
 
@@ -105,7 +105,7 @@ export const stress = async (
 };
 
 /** Creates a guarded table and a guarded log table. */
-export const stressed = async (db: FencedDatabase): Promise<Guarded> => {
+export const createStressTables = async (db: FencedDatabase): Promise<Guarded> => {
   const guarded = await db.guarded(9);
   await db.admin.query(`create table ${guarded.table}_log (token bigint);
     grant select, insert on ${guarded.table}_log to worker;
@@ -118,7 +118,7 @@ export const without = async (
   db: FencedDatabase,
   changes: Readonly<Record<string, readonly (readonly [RegExp, string])[]>>,
 ): Promise<void> => {
-  const sources = new Map(ownFunctions(migrations).map(({ name, source }) => [name, source]));
+  const sources = new Map(guardFunctions(migrations).map(({ name, source }) => [name, source]));
   for (const [name, replacements] of Object.entries(changes)) {
     let source = sources.get(name) ?? "";
     for (const [text, instead] of replacements) {

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { startGateLink } from "../../../src/api/agent-config.ts";
 import { classifyPod } from "../../../src/core/pod.ts";
-import { type AgentProcess, endAgents, startAgent } from "../../support/agent/agent.ts";
+import { type AgentProcess, killAgents, startAgent } from "../../support/agent/agent.ts";
 import { gated, running, sketchPod, waiting } from "../../support/pod-status.ts";
 import { granted, ok, refusal, type ScriptedCoordinator, startCoordinator } from "../cli/coordinator.ts";
 
@@ -17,22 +17,22 @@ beforeEach(async () => {
   coordinator = await startCoordinator();
 });
 afterEach(async () => {
-  endAgents();
+  killAgents();
   await coordinator[Symbol.asyncDispose]();
 });
 
 const start = async (env: Record<string, string> = {}): Promise<AgentProcess> => {
-  const { folder } = coordinator;
+  const { directory: folder } = coordinator;
   const agent = await startAgent({
     ...coordinator,
-    folder: join(folder, "pod"),
+    directory: join(folder, "pod"),
     env: { FENCELINE_START_GATE_DIR: folder, ...env },
   });
   expect(await agent.probe("/startupz")).toBe(200);
   return agent;
 };
 
-const isGateOpen = (): boolean => existsSync(join(coordinator.folder, startGateLink));
+const isGateOpen = (): boolean => existsSync(join(coordinator.directory, startGateLink));
 
 const reportApp = (app: typeof running): void => {
   coordinator.on["pod"] = () => ok(classifyPod(sketchPod({ restartPolicy: "Always", containers: { app } })));

@@ -1,7 +1,7 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { endAgents, startAgent } from "../../support/agent/agent.ts";
+import { killAgents, startAgent } from "../../support/agent/agent.ts";
 import { type ScriptedCoordinator, startCoordinator } from "../cli/coordinator.ts";
 
 let coordinator: ScriptedCoordinator;
@@ -10,7 +10,7 @@ beforeEach(async () => {
   coordinator = await startCoordinator();
 });
 afterEach(async () => {
-  endAgents();
+  killAgents();
   await coordinator[Symbol.asyncDispose]();
 });
 
@@ -24,12 +24,12 @@ process.on("SIGUSR2", () => writeFileSync(${JSON.stringify(file)}, JSON.stringif
 `;
 
 it("the agent loads no third-party, Kubernetes or database modules", async () => {
-  const list = join(coordinator.folder, "loaded.json");
-  const script = join(coordinator.folder, "witness.mjs");
+  const list = join(coordinator.directory, "loaded.json");
+  const script = join(coordinator.directory, "witness.mjs");
   await writeFile(script, witness(list));
   const run = await startAgent({
     ...coordinator,
-    folder: join(coordinator.folder, "pod"),
+    directory: join(coordinator.directory, "pod"),
     nodeArgs: ["--import", script],
   });
   await run.in("held");

@@ -2,13 +2,13 @@ import { readdir, readFile, rename, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type AgentOptions, type AgentProcess, endAgents, startAgent } from "../../support/agent/agent.ts";
+import { type AgentOptions, type AgentProcess, killAgents, startAgent } from "../../support/agent/agent.ts";
 import {
   granted,
   ok,
   refusal,
   type ScriptedCoordinator,
-  shortMs,
+  shortLease,
   startCoordinator,
 } from "../cli/coordinator.ts";
 
@@ -18,15 +18,15 @@ let podFolder: string;
 
 beforeEach(async () => {
   coordinator = await startCoordinator();
-  podFolder = join(coordinator.folder, "pod");
+  podFolder = join(coordinator.directory, "pod");
 });
 afterEach(async () => {
-  endAgents();
+  killAgents();
   await coordinator[Symbol.asyncDispose]();
 });
 
 const agent = (more: Partial<AgentOptions> = {}) =>
-  startAgent({ ...coordinator, folder: podFolder, ...more });
+  startAgent({ ...coordinator, directory: podFolder, ...more });
 
 const killed = async (run: AgentProcess): Promise<void> => {
   run.child.kill("SIGKILL");
@@ -34,9 +34,9 @@ const killed = async (run: AgentProcess): Promise<void> => {
 };
 
 /** Makes the coordinator grant short leases. */
-const brief = (): void => {
-  coordinator.on["acquire"] = () => granted("42", shortMs);
-  coordinator.on["renew"] = () => ok(shortMs);
+const useShortLeases = (): void => {
+  coordinator.on["acquire"] = () => granted("42", shortLease);
+  coordinator.on["renew"] = () => ok(shortLease);
 };
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -123,7 +123,7 @@ describe("the agent process", { timeout }, () => {
     const first = await agent();
     await expect(
       agent({
-        folder: join(coordinator.folder, "other"),
+        directory: join(coordinator.directory, "other"),
         env: { FENCELINE_LOCAL_PORT: `${first.localPort}` },
       }),
     ).rejects.toThrow(/ended: .*cannot listen on 127\.0\.0\.1:\d+/s);
@@ -132,8 +132,8 @@ describe("the agent process", { timeout }, () => {
   it("uses a credential and a CA that were replaced while it runs", async () => {
     const run = await agent();
     await run.in("held");
-    await writeFile(join(coordinator.folder, "new"), "another-bearer");
-    await rename(join(coordinator.folder, "new"), coordinator.tokenFile);
+    await writeFile(join(coordinator.directory, "new"), "another-bearer");
+    await rename(join(coordinator.directory, "new"), coordinator.tokenFile);
     await expect.poll(() => coordinator.calls.at(-1)?.bearer, { timeout: 10_000 }).toBe("another-bearer");
     // Renewals fail with the wrong CA until the file is restored.
     const ca = await readFile(coordinator.caFile, "utf8");
@@ -148,7 +148,7 @@ describe("the agent process", { timeout }, () => {
 
 describe("lease loss", { timeout }, () => {
   it("hanging renewals lead to uncertain, then lost, removing the token and failing liveness", async () => {
-    brief();
+    useShortLeases();
     coordinator.on["renew"] = () => "never";
     const run = await agent();
     await run.in("held");
@@ -178,7 +178,7 @@ describe("lease loss", { timeout }, () => {
     });
     // The loss is final: the agent does not reacquire.
     const { length } = coordinator.calls;
-    coordinator.on["renew"] = () => ok(shortMs);
+    coordinator.on["renew"] = () => ok(shortLease);
     await sleep(700);
     expect(coordinator.calls.filter(({ verb }) => verb !== "renew")).toHaveLength(1);
     expect(coordinator.calls.length).toBeLessThanOrEqual(length + 1);
@@ -204,7 +204,7 @@ describe("lease loss", { timeout }, () => {
   );
 
   it("reports the loss in its first response after being paused past the deadline", async () => {
-    brief();
+    useShortLeases();
     const run = await agent();
     await run.in("held");
     await expect.poll(() => run.probe("/startupz")).toBe(200);
@@ -228,8 +228,8 @@ describe("lease loss", { timeout }, () => {
   });
 
   it("reports the loss in its first response after its event loop was blocked", async () => {
-    brief();
-    const blocker = join(coordinator.folder, "blocker.mjs");
+    useShortLeases();
+    const blocker = join(coordinator.directory, "blocker.mjs");
     await writeFile(
       blocker,
       `process.on("SIGUSR2", () => { const end = Date.now() + 2700; while (Date.now() < end); });`,
@@ -307,7 +307,7 @@ describe("an agent restart while the application runs", { timeout }, () => {
   });
 
   it("reports a loss after the deadline and does not reacquire, even after another crash", async () => {
-    brief();
+    useShortLeases();
     const first = await agent();
     await first.in("held");
     await expect.poll(() => first.probe("/startupz")).toBe(200);
@@ -422,7 +422,7 @@ describe("the local API", { timeout }, () => {
   });
 
   it("streams each state change as an event", async () => {
-    brief();
+    useShortLeases();
     const run = await agent();
     await run.in("held");
     const socket = connect(run.localPort, "127.0.0.1");

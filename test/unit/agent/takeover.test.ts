@@ -7,17 +7,17 @@ import { makeMovableClock } from "../../../src/dev/clock.ts";
 import { type Dev, runServer } from "../../../src/dev/server.ts";
 import { fencedTaskKind, namespaceKind } from "../../../src/kube/kinds.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
-import { type AgentProcess, endAgents, startAgent } from "../../support/agent/agent.ts";
+import { type AgentProcess, killAgents, startAgent } from "../../support/agent/agent.ts";
 import { fenceline } from "../cli/fenceline.ts";
 
 const clock = makeMovableClock(systemClock);
-let folder: string;
+let directory: string;
 let dev: Dev;
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), "fenceline-takeover-"));
+  directory = mkdtempSync(join(tmpdir(), "fenceline-takeover-"));
   dev = await runServer({
-    folder: join(folder, "dev"),
+    folder: join(directory, "dev"),
     port: 0,
     leaseSeconds: 15,
     clock,
@@ -27,9 +27,9 @@ beforeEach(async () => {
   await dev.client.create(namespaceKind, { metadata: { name: "shop" } });
 });
 afterEach(async () => {
-  endAgents();
+  killAgents();
   await dev.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 /** Creates a task with default settings. */
@@ -42,7 +42,7 @@ const declare = (name: string, spec = {}) =>
 const attempt = (task: string, job: string): Promise<AgentProcess> =>
   startAgent({
     ...dev.found,
-    folder: join(folder, job),
+    directory: join(directory, job),
     env: { FENCELINE_TASK: task, FENCELINE_TASK_ATTEMPT: job, FENCELINE_LABEL: job },
   });
 

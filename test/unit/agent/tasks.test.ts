@@ -1,13 +1,13 @@
 /** The agent of a pod that is an attempt at a FencedTask. */
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type AgentProcess, endAgents, startAgent } from "../../support/agent/agent.ts";
+import { type AgentProcess, killAgents, startAgent } from "../../support/agent/agent.ts";
 import {
   granted,
   ok,
   refusal,
   type ScriptedCoordinator,
-  shortMs,
+  shortLease,
   startCoordinator,
 } from "../cli/coordinator.ts";
 import { fenceline } from "../cli/fenceline.ts";
@@ -20,18 +20,18 @@ beforeEach(async () => {
   coordinator = await startCoordinator();
 });
 afterEach(async () => {
-  endAgents();
+  killAgents();
   await coordinator[Symbol.asyncDispose]();
 });
 
 const agent = (env: Record<string, string> = {}): Promise<AgentProcess> =>
   startAgent({
     ...coordinator,
-    folder: join(coordinator.folder, "pod"),
+    directory: join(coordinator.directory, "pod"),
     env: { FENCELINE_TASK: "import", FENCELINE_TASK_ATTEMPT: "import-1", ...env },
   });
 
-const said = () => coordinator.calls.filter(({ resource }) => resource === "shop/import");
+const taskCalls = () => coordinator.calls.filter(({ resource }) => resource === "shop/import");
 
 describe("an attempt at a task", { timeout }, () => {
   it("registers under its token and provides the last checkpoint before the application starts", async () => {
@@ -48,7 +48,7 @@ describe("an attempt at a task", { timeout }, () => {
     answer.resolve();
     expect(await started).toBe(200);
     const acquired = coordinator.calls.find(({ verb }) => verb === "acquire");
-    expect(said()).toMatchObject([
+    expect(taskCalls()).toMatchObject([
       { verb: "begin", body: { id: "import-1", token: "42", attempt: acquired?.body["attempt"] } },
     ]);
     expect(await run.file("orders/checkpoint")).toBe("row 7\n");
@@ -69,9 +69,9 @@ describe("an attempt at a task", { timeout }, () => {
   });
 
   it("registers again under a new token if the lease is lost during registration", async () => {
-    coordinator.on["acquire"] = () => granted(coordinator.count("acquire") === 1 ? "42" : "43", shortMs);
+    coordinator.on["acquire"] = () => granted(coordinator.count("acquire") === 1 ? "42" : "43", shortLease);
     coordinator.on["renew"] = ({ body }) =>
-      body["token"] === "42" ? refusal("lost", { reason: "superseded" }) : ok(shortMs);
+      body["token"] === "42" ? refusal("lost", { reason: "superseded" }) : ok(shortLease);
     coordinator.on["begin"] = ({ body }) => (body["token"] === "42" ? "never" : ok({ id: "import-1" }));
     const run = await agent();
     expect(await run.probe("/startupz")).toBe(200);
@@ -112,7 +112,9 @@ describe("task updates from the application", { timeout }, () => {
     const end = { resource: "shop/orders", state: "Failed" };
     expect(await next.post(`${here}/fail`, { reason: "no disk" })).toMatchObject({ status: 200, body: end });
     expect(await next.post(`${here}/complete`)).toMatchObject({ status: 200, body: { state: "Succeeded" } });
-    expect(said().map(({ verb, body }) => [verb, body["token"], body["outcome"], body["reason"]])).toEqual([
+    expect(
+      taskCalls().map(({ verb, body }) => [verb, body["token"], body["outcome"], body["reason"]]),
+    ).toEqual([
       ["begin", "42", undefined, undefined],
       ["checkpoint", "42", undefined, undefined],
       ["end", "42", "Failed", "no disk"],
@@ -123,10 +125,13 @@ describe("task updates from the application", { timeout }, () => {
   it("are flushed on shutdown before the lease is released", async () => {
     const run = await agent();
     await run.probe("/startupz");
-    const say = (sequence: number, value = "") => run.post(`${here}/checkpoint`, { sequence, value });
-    await say(1);
-    const waiting = say(2);
-    await expect.poll(async () => (await say(1, "other")).body["detail"]).toContain("checkpoint 2");
+    const postCheckpoint = (sequence: number, value = "") =>
+      run.post(`${here}/checkpoint`, { sequence, value });
+    await postCheckpoint(1);
+    const waiting = postCheckpoint(2);
+    await expect
+      .poll(async () => (await postCheckpoint(1, "other")).body["detail"])
+      .toContain("checkpoint 2");
     expect(coordinator.count("checkpoint")).toBe(1);
     run.child.kill("SIGTERM");
     expect((await waiting).status).toBe(200);
@@ -168,7 +173,7 @@ describe("task updates from the application", { timeout }, () => {
         status: 400,
         body: { code: "invalid_request", detail: expect.stringMatching(/^expected \{/) },
       });
-    expect(said().map(({ verb }) => verb)).toEqual(["begin"]);
+    expect(taskCalls().map(({ verb }) => verb)).toEqual(["begin"]);
   });
 
   it("return unknown_task in a pod without a task", async () => {
@@ -176,6 +181,6 @@ describe("task updates from the application", { timeout }, () => {
     await run.in("held");
     expect(await run.get(`${here}/resume`)).toMatchObject({ status: 404, body: { code: "unknown_task" } });
     expect(await run.post(`${here}/complete`)).toMatchObject({ status: 404, body: { code: "unknown_task" } });
-    expect(said()).toEqual([]);
+    expect(taskCalls()).toEqual([]);
   });
 });

@@ -1,13 +1,13 @@
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type AgentOptions, type AgentProcess, endAgents, startAgent } from "../../support/agent/agent.ts";
+import { type AgentOptions, type AgentProcess, killAgents, startAgent } from "../../support/agent/agent.ts";
 import { fenceline } from "../cli/fenceline.ts";
 import {
   granted,
   ok,
   refusal,
   type ScriptedCoordinator,
-  shortMs,
+  shortLease,
   startCoordinator,
 } from "../cli/coordinator.ts";
 
@@ -18,12 +18,12 @@ beforeEach(async () => {
   coordinator = await startCoordinator();
 });
 afterEach(async () => {
-  endAgents();
+  killAgents();
   await coordinator[Symbol.asyncDispose]();
 });
 
 const agent = (env: Record<string, string>, more: Partial<AgentOptions> = {}) =>
-  startAgent({ ...coordinator, folder: join(coordinator.folder, "pod"), ...more, env });
+  startAgent({ ...coordinator, directory: join(coordinator.directory, "pod"), ...more, env });
 
 /** Runs `fenceline agent gate` against the agent and returns its exit code and stderr. */
 const gate = async (run: AgentProcess): Promise<{ code: unknown; words: string }> => {
@@ -132,8 +132,8 @@ describe("waiting for a lease", { timeout }, () => {
     expect(await gate(run)).toMatchObject({ code: 3 });
     expect(await run.file("pod_skipped")).toBeUndefined();
     coordinator.on["acquire"] = () => refusal("unknown_resource");
-    const folder = join(coordinator.folder, "other");
-    const other = await agent({ FENCELINE_WAIT: "Skip" }, { folder });
+    const directory = join(coordinator.directory, "other");
+    const other = await agent({ FENCELINE_WAIT: "Skip" }, { directory });
     expect(await gate(other)).toMatchObject({ code: 1 });
   });
 
@@ -178,7 +178,7 @@ describe("waiting for a lease", { timeout }, () => {
     await run.in("held");
     coordinator.on["acquire"] = () => granted("43");
     coordinator.on["renew"] = ({ body }) =>
-      body["token"] === "42" ? refusal("lost", { reason: "superseded" }) : ok(shortMs);
+      body["token"] === "42" ? refusal("lost", { reason: "superseded" }) : ok(shortLease);
     await expect
       .poll(async () => (await run.get("/v1/holdings/orders")).body, { timeout: 10_000 })
       .toMatchObject({ state: "held", token: "43" });
@@ -258,12 +258,12 @@ describe("several resources", { timeout }, () => {
     await expect.poll(() => run.probe("/startupz")).toBe(200);
     await run.probe("/started/app");
     coordinator.on["renew"] = ({ resource }) =>
-      resource === "shop/orders" ? refusal("lost", { reason: "forced" }) : ok(shortMs);
+      resource === "shop/orders" ? refusal("lost", { reason: "forced" }) : ok(shortLease);
     await run.in("lost", "orders");
     expect(await run.probe("/livez")).toBe(503);
     await run.in("held", "stock");
     coordinator.on["acquire"] = () => granted("50");
-    coordinator.on["renew"] = () => ok(shortMs);
+    coordinator.on["renew"] = () => ok(shortLease);
     await run.probe("/started/app");
     await run.in("held", "orders");
     await expect
@@ -280,16 +280,16 @@ describe("several resources", { timeout }, () => {
   });
 
   it("Start with Report: the remaining leases expire before all are reacquired", async () => {
-    coordinator.on["acquire"] = () => granted("7", shortMs);
-    coordinator.on["renew"] = () => ok(shortMs);
+    coordinator.on["acquire"] = () => granted("7", shortLease);
+    coordinator.on["renew"] = () => ok(shortLease);
     const run = await agent({ FENCELINE_WAIT: "Start", FENCELINE_ON_LOSS: "Report" }, { resources });
     await run.in("held", "stock");
     coordinator.on["renew"] = ({ resource }) =>
-      resource === "shop/orders" ? refusal("lost", { reason: "forced" }) : ok(shortMs);
+      resource === "shop/orders" ? refusal("lost", { reason: "forced" }) : ok(shortLease);
     await run.in("lost", "orders");
     await run.in("uncertain", "stock");
     coordinator.on["acquire"] = () => granted("8");
-    coordinator.on["renew"] = () => ok(shortMs);
+    coordinator.on["renew"] = () => ok(shortLease);
     await expect
       .poll(async () => (await run.get("/v1/holdings/stock")).body, { timeout: 10_000 })
       .toMatchObject({ state: "held", token: "8" });

@@ -24,7 +24,7 @@ export interface ScriptedCoordinator extends AsyncDisposable {
   caFile: string;
   tokenFile: string;
   /** A temporary directory, removed on disposal. */
-  folder: string;
+  directory: string;
   calls: Received[];
   count: (verb: string) => number;
   /** Handlers by resource verb or task verb (`begin`, `checkpoint`, `end`). By default they succeed. */
@@ -39,9 +39,9 @@ export const refusal = (code: ProblemCode, extras: ProblemExtras = {}): Reply =>
 };
 
 /** Frequent renewals detect a rejection quickly, and the long duration tolerates a slow machine. In wire format. */
-const termMs = { leaseDurationMs: 9000, renewAfterMs: 300 };
+const defaultLease = { leaseDurationMs: 9000, renewAfterMs: 300 };
 /** A short lease for tests that wait for it to expire. */
-export const shortMs = { leaseDurationMs: 2500, renewAfterMs: 500 };
+export const shortLease = { leaseDurationMs: 2500, renewAfterMs: 500 };
 
 export const granted = (token: string, more: Record<string, unknown> = {}): Reply =>
   ok({
@@ -49,7 +49,7 @@ export const granted = (token: string, more: Record<string, unknown> = {}): Repl
     token,
     attempt: "0f8fad5b-d9cb-469f-a165-70867728950e",
     holder: "user:abc/0f8fad5b-d9cb-469f-a165-70867728950e",
-    ...termMs,
+    ...defaultLease,
     guarantee: "Advisory",
     advanced: false,
     ...more,
@@ -62,15 +62,15 @@ const bodyOf = async (request: IncomingMessage): Promise<Record<string, unknown>
 };
 
 export const startCoordinator = async (): Promise<ScriptedCoordinator> => {
-  const folder = await mkdtemp(join(tmpdir(), "fenceline-cli-"));
+  const directory = await mkdtemp(join(tmpdir(), "fenceline-cli-"));
   const authority = makeCertificate({ commonName: "authority" });
   const certificate = makeCertificate({ commonName: "server", names: ["127.0.0.1"], issuer: authority });
-  await writeFile(join(folder, "ca.crt"), authority.cert);
-  await writeFile(join(folder, "token"), "a-bearer\n");
+  await writeFile(join(directory, "ca.crt"), authority.cert);
+  await writeFile(join(directory, "token"), "a-bearer\n");
   const calls: Received[] = [];
   const on: ScriptedCoordinator["on"] = {
     acquire: () => granted("42"),
-    renew: () => ok(termMs),
+    renew: () => ok(defaultLease),
     release: () => ok({ released: true }),
     begin: ({ body }) => ok({ id: body["id"] }),
     checkpoint: ({ body }) => ok({ sequence: body["sequence"] }),
@@ -106,16 +106,16 @@ export const startCoordinator = async (): Promise<ScriptedCoordinator> => {
 
   return {
     server: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    caFile: join(folder, "ca.crt"),
-    tokenFile: join(folder, "token"),
-    folder,
+    caFile: join(directory, "ca.crt"),
+    tokenFile: join(directory, "token"),
+    directory,
     calls,
     count: (verb) => calls.filter((call) => call.verb === verb).length,
     on,
     async [Symbol.asyncDispose]() {
       for (const socket of sockets) socket.destroy();
       await new Promise((resolve) => server.close(resolve));
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
 };

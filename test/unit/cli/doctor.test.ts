@@ -26,17 +26,17 @@ const doctor = (...flags: string[]) =>
 const checksOf = ({ stdout }: { stdout: string }): CheckReport[] =>
   (JSON.parse(stdout) as { checks: CheckReport[] }).checks;
 /** Checks that did not pass, except those skipped because a prerequisite check failed. */
-const troubles = (checks: readonly CheckReport[]) =>
+const failedChecks = (checks: readonly CheckReport[]) =>
   checks.filter(({ result, reason }) => result !== "ok" && reason?.endsWith("must pass first") !== true);
 
 it("passes on an installation from deploy/install.yaml and writes nothing", async () => {
   await put(orders());
   const before = installation.api.revision();
-  const said = await doctor("--as", "shop/worker");
-  expect(said.stdout).not.toMatch(/^ +(error|warning|not checked|>) /m);
-  expect(said.stdout).toMatch(/^Cluster\n {2}ok +FL001 {2}the API server is reachable .*\n/);
-  expect(said).toMatchObject({ code: 0, stderr: "" });
-  expect(said.stdout.match(/^ {2}ok /gm)).toHaveLength(18);
+  const output = await doctor("--as", "shop/worker");
+  expect(output.stdout).not.toMatch(/^ +(error|warning|not checked|>) /m);
+  expect(output.stdout).toMatch(/^Cluster\n {2}ok +FL001 {2}the API server is reachable .*\n/);
+  expect(output).toMatchObject({ code: 0, stderr: "" });
+  expect(output.stdout.match(/^ {2}ok /gm)).toHaveLength(18);
   expect(installation.api.revision()).toBe(before);
 });
 
@@ -114,11 +114,11 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
     "shop/orders: its FencedSequence is missing, and tokens up to 64 may have been issued",
     `kubectl patch fencedresource orders -n shop --type=merge -p '{"spec":{"tokens":{"floor":"64"}}}'`,
   ],
-])("reports %s as the only error, with a fix", async (_, spoil, code, message, hint) => {
-  await spoil();
-  const said = await doctor("--as", "shop/worker", "-o", "json");
-  expect(said).toMatchObject({ code: 1, stderr: "" });
-  expect(troubles(checksOf(said))).toEqual([
+])("reports %s as the only error, with a fix", async (_, breakInstallation, code, message, hint) => {
+  await breakInstallation();
+  const output = await doctor("--as", "shop/worker", "-o", "json");
+  expect(output).toMatchObject({ code: 1, stderr: "" });
+  expect(failedChecks(checksOf(output))).toEqual([
     expect.objectContaining({
       code,
       result: "error",
@@ -202,18 +202,18 @@ it("reports a check as neither ok nor failed when read permission is missing", a
     }),
     2,
   );
-  const said = await doctor();
-  expect(said.code).toBe(0);
+  const output = await doctor();
+  expect(output.code).toBe(0);
   for (const code of ["FL008", "FL015"])
-    expect(said.stdout).toMatch(
+    expect(output.stdout).toMatch(
       new RegExp(`\\n {2}not checked +${code} .*\\n +GET .*you may not read Secrets\\n`),
     );
 });
 
 it("fails for a namespace that does not exist", async () => {
-  const said = await doctor("-n", "shpo");
-  expect(said).toMatchObject({ code: 1, stdout: "" });
-  expect(said.stderr).toBe("fenceline: there is no namespace shpo: correct or omit -n\n");
+  const output = await doctor("-n", "shpo");
+  expect(output).toMatchObject({ code: 1, stdout: "" });
+  expect(output.stderr).toBe("fenceline: there is no namespace shpo: correct or omit -n\n");
   installation.api.fault({ when: ({ request }) => request.path.endsWith("/namespaces/shpo") }, async () => ({
     status: 403,
     headers: {},
@@ -225,7 +225,7 @@ it("fails for a namespace that does not exist", async () => {
 it("--wait repeats the checks until no errors remain", async () => {
   await remove("EndpointSlice", "fenceline-1", "fenceline-system");
   const slept: number[] = [];
-  const said = await cli(["doctor", "--wait", "60", ...installation.flags()], {
+  const output = await cli(["doctor", "--wait", "60", ...installation.flags()], {
     clock: {
       ...systemClock,
       async sleep(ms) {
@@ -244,15 +244,15 @@ it("--wait repeats the checks until no errors remain", async () => {
       },
     },
   });
-  expect(said.code).toBe(0);
+  expect(output.code).toBe(0);
   expect(slept).toHaveLength(2);
 });
 
 it("--pre checks only installation prerequisites", async () => {
   installation.api.reviews.forbid("self", "create", "*");
-  const said = await doctor("--pre", "-o", "json");
-  expect(said.code).toBe(1);
-  expect(checksOf(said).map(({ code, result }) => [code, result])).toEqual([
+  const output = await doctor("--pre", "-o", "json");
+  expect(output.code).toBe(1);
+  expect(checksOf(output).map(({ code, result }) => [code, result])).toEqual([
     ["FL001", "ok"],
     ["FL002", "error"],
     ["FL003", "ok"],
@@ -263,9 +263,9 @@ it("--pre checks only installation prerequisites", async () => {
 
 it("reports only one error when the API server is unreachable", async () => {
   installation.api.stop();
-  const said = await doctor("-o", "json");
-  expect(said.code).toBe(1);
-  expect(checksOf(said)).toMatchObject([{ code: "FL001", result: "error" }]);
+  const output = await doctor("-o", "json");
+  expect(output.code).toBe(1);
+  expect(checksOf(output)).toMatchObject([{ code: "FL001", result: "error" }]);
 });
 
 it.each([

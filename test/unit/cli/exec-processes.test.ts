@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { trackDescendants } from "../../../src/cli/process/descendants.ts";
 import { granted, refusal, type ScriptedCoordinator, startCoordinator } from "./coordinator.ts";
-import { endAll, exec, isAlive, type Run } from "./fenceline.ts";
+import { killAllRuns, exec, isAlive, type Run } from "./fenceline.ts";
 
 const timeout = 60_000;
 let coordinator: ScriptedCoordinator;
@@ -18,7 +18,7 @@ beforeEach(async () => {
   coordinator.on["renew"] = () => ({ status: 200, body: lease });
 });
 afterEach(async () => {
-  endAll();
+  killAllRuns();
   await coordinator[Symbol.asyncDispose]();
 });
 
@@ -56,7 +56,7 @@ describe("exec after losing the lease", { timeout }, () => {
   it("spares the other processes of its pipeline", async () => {
     const pipeline = [...terminal, "sh", "-c", '"$@" | { cat && echo spared; }', "sh"];
     const run = exec(coordinator, ["sh", "-c", idle], [], pipeline);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     loseLease();
     await run.ended;
     expect(run.stdout()).toContain("spared");
@@ -64,9 +64,9 @@ describe("exec after losing the lease", { timeout }, () => {
 
   it("skips the rest of the grace period on SIGINT", async () => {
     const run = exec(coordinator, ["sh", "-c", `trap "echo ignored" TERM INT; ${idle}`], ["--grace", "3600"]);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     loseLease();
-    await run.says("ignored");
+    await run.waitForOutput("ignored");
     run.child.kill("SIGINT");
     expect(await run.ended).toBe(122);
   });
@@ -85,7 +85,7 @@ describe("exec on a terminal", { timeout }, () => {
   it("gives the command /dev/tty and SIGWINCH", async () => {
     const script = `echo password; read line </dev/tty; trap 'echo "got $line"; exit 5' WINCH; stty cols 99; ${idle}`;
     const run = exec(coordinator, ["sh", "-c", script], [], terminal);
-    await run.says("password");
+    await run.waitForOutput("password");
     run.child.stdin?.write("secret\n");
     expect(await run.ended).toBe(5);
     expect(run.stdout()).toContain("got secret");
@@ -94,12 +94,12 @@ describe("exec on a terminal", { timeout }, () => {
   it("delivers each Ctrl-C once, and also a SIGINT sent to exec alone", async () => {
     const script = `n=0; trap 'n=$((n+1)); echo "int $n"' INT; trap 'exit $n' TERM; echo "pid $PPID"; ${idle}`;
     const run = exec(coordinator, ["sh", "-c", script], [], terminal);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     const [pid = Number.NaN] = printedPids(run);
     for (const count of [1, 2, 3]) {
       if (count < 3) run.child.stdin?.write("\x03");
       else process.kill(pid, "SIGINT");
-      await run.says(`int ${count}`);
+      await run.waitForOutput(`int ${count}`);
       const renewals = coordinator.count("renew");
       await expect.poll(() => coordinator.count("renew"), { timeout }).toBeGreaterThan(renewals + 1);
     }
@@ -110,9 +110,9 @@ describe("exec on a terminal", { timeout }, () => {
   it("supports Ctrl-Z and fg", async () => {
     const shell = [...terminal, "bash", "-mc", '"$@"; echo suspended; fg', "bash"];
     const run = exec(coordinator, ["sh", "-c", "echo ready; read code; exit $code"], [], shell);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     run.child.stdin?.write("\x1a");
-    await run.says("suspended");
+    await run.waitForOutput("suspended");
     run.child.stdin?.write("6\n");
     expect(await run.ended).toBe(6);
   });
@@ -125,7 +125,7 @@ describe("exec as a wrapper", { timeout }, () => {
   ])("keeps the command running after SIGHUP when nohup is started %s", async (_, launcher, setup) => {
     const script = `${setup}; trap 'exit 4' TERM; echo "pid $PPID"; ${idle}`;
     const run = exec(coordinator, ["bash", "-c", script], [], launcher);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     const [pid = Number.NaN] = printedPids(run);
     process.kill(pid, "SIGHUP");
     const renewals = coordinator.count("renew");
@@ -135,7 +135,7 @@ describe("exec as a wrapper", { timeout }, () => {
   });
 
   it("passes inherited file descriptors and none of its event loop", async () => {
-    const file = join(coordinator.folder, "three");
+    const file = join(coordinator.directory, "three");
     const script = "echo three >&3; cat <&7; ls -l /proc/$$/fd";
     const redirect = ["-c", 'echo seven | "$@" 3>"$0" 7<&0', file];
     const run = exec(coordinator, ["sh", "-c", script], [], ["sh", ...redirect]);
@@ -151,7 +151,7 @@ describe("exec as a wrapper", { timeout }, () => {
     ["#!/bin/sh\r\ntrue\r\n", "Windows (CRLF) line endings"],
     ["#!/no/python\n", "its interpreter /no/python does not exist"],
   ])("explains why the script %j cannot start", async (text, message) => {
-    const file = join(coordinator.folder, "script");
+    const file = join(coordinator.directory, "script");
     await writeFile(file, text, { mode: 0o755 });
     const run = exec(coordinator, [file]);
     expect(await run.ended).toBe(120);

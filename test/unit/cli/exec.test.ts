@@ -6,10 +6,10 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { granted, refusal, shortMs, type ScriptedCoordinator, startCoordinator } from "./coordinator.ts";
-import { cli, type Said } from "./in-process.ts";
+import { granted, refusal, shortLease, type ScriptedCoordinator, startCoordinator } from "./coordinator.ts";
+import { cli, type CliOutput } from "./in-process.ts";
 import { makeFakeClock } from "../../support/clock.ts";
-import { endAll, exec, isAlive, type Run } from "./fenceline.ts";
+import { killAllRuns, exec, isAlive, type Run } from "./fenceline.ts";
 
 const timeout = 30_000;
 let coordinator: ScriptedCoordinator;
@@ -18,14 +18,14 @@ beforeEach(async () => {
   coordinator = await startCoordinator();
 });
 afterEach(async () => {
-  endAll();
+  killAllRuns();
   await coordinator[Symbol.asyncDispose]();
 });
 
 /** Makes the coordinator grant and renew short leases. */
-const brief = (): void => {
-  coordinator.on["acquire"] = () => granted("42", shortMs);
-  coordinator.on["renew"] = () => ({ status: 200, body: shortMs });
+const useShortLease = (): void => {
+  coordinator.on["acquire"] = () => granted("42", shortLease);
+  coordinator.on["renew"] = () => ({ status: 200, body: shortLease });
 };
 
 /** Sends SIGSTOP to exec, but not to its command, and waits for `ms`. */
@@ -69,7 +69,7 @@ describe("exec while holding the lease", { timeout }, () => {
   });
 
   it("reads the bearer token from a pipe only once", async () => {
-    const tokenFile = join(coordinator.folder, "pipe");
+    const tokenFile = join(coordinator.directory, "pipe");
     execFileSync("mkfifo", [tokenFile]);
     const run = exec({ ...coordinator, tokenFile }, sleeper);
     execFileSync("sh", ["-c", 'printf a-bearer > "$0"', tokenFile]);
@@ -98,19 +98,19 @@ describe("exec while holding the lease", { timeout }, () => {
       "-c",
       'trap "echo got TERM; exit 3" TERM; trap "echo got HUP" HUP; echo ready; while :; do sleep 0.05; done',
     ]);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     run.child.kill("SIGHUP");
-    await run.says("got HUP");
+    await run.waitForOutput("got HUP");
     run.child.kill("SIGTERM");
     expect(await run.ended).toBe(3);
     expect(coordinator.count("release")).toBe(1);
   });
 
   it("keeps renewing after SIGTERM when shutdown takes longer than the lease duration", async () => {
-    brief();
+    useShortLease();
     const drain = 'trap "sleep 4; echo done; exit 0" TERM; echo ready; while :; do sleep 0.05; done';
     const run = exec(coordinator, ["sh", "-c", drain]);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     run.child.kill("SIGTERM");
     const before = coordinator.count("renew");
     expect(await run.ended).toBe(0);
@@ -123,11 +123,11 @@ describe("exec while holding the lease", { timeout }, () => {
     const term = { leaseDurationMs: 15_000, renewAfterMs: 5_000 };
     coordinator.on["acquire"] = () => granted("42", term);
     coordinator.on["renew"] = () => ({ status: 200, body: term });
-    const { server, caFile, tokenFile, folder } = coordinator;
+    const { server, caFile, tokenFile, directory: folder } = coordinator;
     const fileOf = (name: string): string => join(folder, name);
     const work = `trap "touch told" TERM; touch works; while [ ! -e done ]; do sleep 0.05; done; exit 7`;
     const [clock, signals] = [makeFakeClock(), new EventEmitter()];
-    let said: Said | undefined;
+    let result: CliOutput | undefined;
     const access = ["--server", server, "--ca-file", caFile, "--token-file", tokenFile];
     const ended = cli(
       ["exec", "--resource", "shop/orders", ...access, "--", "sh", "-c", `cd ${folder}; ${work}`],
@@ -141,7 +141,7 @@ describe("exec while holding the lease", { timeout }, () => {
           kill: (pid, signal) => process.kill(pid, signal),
         },
       },
-    ).then((end) => (said = end));
+    ).then((end) => (result = end));
     await expect.poll(() => existsSync(fileOf("works")), { timeout }).toBe(true);
     signals.emit("SIGTERM", "SIGTERM");
     await expect.poll(() => existsSync(fileOf("told")), { timeout }).toBe(true);
@@ -152,9 +152,9 @@ describe("exec while holding the lease", { timeout }, () => {
     expect(coordinator.count("release")).toBe(0);
     await writeFile(fileOf("done"), "");
     // Polling for remaining processes also uses the fake clock.
-    await expect.poll(() => clock.advance(50).then(() => said), { timeout }).toBeDefined();
+    await expect.poll(() => clock.advance(50).then(() => result), { timeout }).toBeDefined();
     expect(await ended).toMatchObject({ code: 7, stderr: expect.stringMatching(/released token 42\n$/) });
-    expect(said?.stderr).not.toMatch(/lost|not renewed/);
+    expect(result?.stderr).not.toMatch(/lost|not renewed/);
   });
 
   it("stops leftover processes before releasing the lease", async () => {
@@ -181,7 +181,7 @@ describe("exec while holding the lease", { timeout }, () => {
 describe("exec when the lease is lost", { timeout }, () => {
   it("stops the command and its descendants, prints the reason and exits 122", async () => {
     const run = exec(coordinator, ["sh", "-c", 'sleep 60 & echo "inner $!"; wait; echo "went on"']);
-    await run.says("inner");
+    await run.waitForOutput("inner");
     coordinator.on["renew"] = () => refusal("lost", { reason: "superseded" });
     expect(await run.ended).toBe(122);
     expect(run.stderr()).toContain("fenceline: shop/orders: lost (superseded): stopping the command\n");
@@ -196,7 +196,7 @@ describe("exec when the lease is lost", { timeout }, () => {
       ["sh", "-c", 'trap "echo deaf" TERM; echo ready; while :; do sleep 0.05; done'],
       ["--grace", "0.5"],
     );
-    await run.says("ready");
+    await run.waitForOutput("ready");
     coordinator.on["renew"] = () => refusal("lost", { reason: "forced" });
     expect(await run.ended).toBe(122);
     expect(run.stdout()).toContain("deaf");
@@ -208,13 +208,13 @@ describe("exec when the lease is lost", { timeout }, () => {
       "-c",
       'trap "exit 0" TERM; echo ready; while :; do sleep 0.05; done',
     ]);
-    await run.says("ready");
+    await run.waitForOutput("ready");
     coordinator.on["renew"] = () => refusal("lost", { reason: "deleted" });
     expect(await run.ended).toBe(122);
   });
 
   it("loses the lease at its deadline when renewals hang, then releases it in case a late renewal succeeded", async () => {
-    coordinator.on["acquire"] = () => granted("42", shortMs);
+    coordinator.on["acquire"] = () => granted("42", shortLease);
     coordinator.on["renew"] = () => "never";
     const run = exec(coordinator, sleeper);
     expect(await run.ended).toBe(122);
@@ -234,9 +234,9 @@ describe("exec when the lease is lost", { timeout }, () => {
   });
 
   it("stops the command immediately when resumed after the deadline", async () => {
-    brief();
+    useShortLease();
     const run = exec(coordinator, sleeper);
-    await run.says("working");
+    await run.waitForOutput("working");
     await stopped(run, 2600);
     // Let the coordinator read requests sent before the SIGSTOP, so that they are counted.
     await setImmediate();
@@ -248,9 +248,9 @@ describe("exec when the lease is lost", { timeout }, () => {
   });
 
   it("exits 122 if the command finished while exec was suspended past the deadline", async () => {
-    brief();
+    useShortLease();
     const run = exec(coordinator, ["sh", "-c", "echo working; sleep 0.5"]);
-    await run.says("working");
+    await run.waitForOutput("working");
     await stopped(run, 2600);
     run.child.kill("SIGCONT");
     expect(await run.ended).toBe(122);
@@ -267,7 +267,7 @@ describe("exec when the lease is lost", { timeout }, () => {
     coordinator.on["acquire"] = () => granted("42", { leaseDurationMs: 60_000, renewAfterMs: 20_000 });
     // Use a single process: a shell that is stopped while starting a child waits for it in state D.
     const run = exec(coordinator, ["sh", "-c", 'echo "me $$"; exec sleep 60']);
-    await run.says("me ");
+    await run.waitForOutput("me ");
     const pid = Number(/me (\d+)/.exec(run.stdout())?.[1]);
     const stateOf = async (of: number) => /\) (\S)/.exec(await readFile(`/proc/${of}/stat`, "utf8"))?.[1];
     run.child.kill("SIGTSTP");
@@ -285,7 +285,7 @@ describe("exec while waiting for the lease", { timeout }, () => {
     coordinator.on["acquire"] = ({ body }) =>
       body["waitMs"] === 0 ? refusal("busy", { holder: "user:abc/other" }) : "never";
     const run = exec(coordinator, ["echo", "ran"]);
-    await run.says("waiting for");
+    await run.waitForOutput("waiting for");
     run.child.kill("SIGTERM");
     expect(await run.ended).toBe(143);
     expect(run.stdout()).toBe("");

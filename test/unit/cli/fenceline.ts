@@ -13,7 +13,7 @@ export interface Run {
   stdout: () => string;
   stderr: () => string;
   /** Resolves when `text` appears on stdout or stderr. */
-  says: (text: string) => Promise<void>;
+  waitForOutput: (text: string) => Promise<void>;
   /** Exit code, or the signal that ended it. */
   ended: Promise<number | NodeJS.Signals>;
 }
@@ -21,7 +21,7 @@ export interface Run {
 const live = new Set<ChildProcess>();
 
 /** Kills processes that a failed test left running. */
-export const endAll = (): void => {
+export const killAllRuns = (): void => {
   for (const child of live) child.kill("SIGKILL");
 };
 
@@ -50,7 +50,7 @@ export const fenceline = (
     pid: child.pid ?? 0,
     stdout: () => stdout,
     stderr: () => stderr,
-    says: async (text) => {
+    waitForOutput: async (text) => {
       await expect.poll(() => stdout + stderr, { timeout: 10_000, interval: 20 }).toContain(text);
     },
     ended,

@@ -37,17 +37,17 @@ it("names the missing permission and suggests a --server address", async () => {
     headers: {},
     body: JSON.stringify({ kind: "Status", reason: "Forbidden", message: "you may not list endpointslices" }),
   }));
-  const said = await release();
-  expect(said.code).toBe(1);
-  expect(said.stderr).toMatch(
+  const result = await release();
+  expect(result.code).toBe(1);
+  expect(result.stderr).toMatch(
     /may not list endpointslices; .* in a pod https:\/\/fenceline\.fenceline-system\.svc:8443\n$/,
   );
 });
 
 it("reports the API server's error when port forwarding fails", async () => {
-  const said = await release();
-  expect(said).toMatchObject({ code: 6, stdout: "" });
-  expect(said.stderr).toMatch(
+  const result = await release();
+  expect(result).toMatchObject({ code: 6, stdout: "" });
+  expect(result.stderr).toMatch(
     /^fenceline: shop\/orders: the coordinator did not respond: .*pods\/fenceline-a\/portforward: 404: .*\n$/,
   );
 });

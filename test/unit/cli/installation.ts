@@ -37,7 +37,7 @@ const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
 /** Registers hooks that give each test in the file a fresh installation. */
 export const memoryInstallation = () => {
-  let folder: string;
+  let directory: string;
   let installed: Manifest[];
   let app: HttpsApp;
   let api: MemApi;
@@ -52,7 +52,7 @@ export const memoryInstallation = () => {
   };
 
   beforeAll(async () => {
-    folder = await mkdtemp(path.join(tmpdir(), "fenceline-doctor-"));
+    directory = await mkdtemp(path.join(tmpdir(), "fenceline-doctor-"));
     const text = await readFile(path.join(import.meta.dirname, "../../../deploy/install.yaml"), "utf8");
     installed = parseAllDocuments(text)
       .map((document) => document.toJS() as Manifest | null)
@@ -74,7 +74,7 @@ export const memoryInstallation = () => {
     });
     const port = await listen(app, "127.0.0.1", 0);
     await writeFile(
-      path.join(folder, "kubeconfig"),
+      path.join(directory, "kubeconfig"),
       JSON.stringify({
         clusters: [
           {
@@ -90,7 +90,7 @@ export const memoryInstallation = () => {
   });
   afterAll(async () => {
     await app.close();
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   });
 
   beforeEach(async () => {
@@ -147,6 +147,6 @@ export const memoryInstallation = () => {
       expect((await send(api.transport({ name: "people" }), "DELETE", `${at}/${name}`)).status).toBe(200);
     },
     /** CLI flags that select this API server. */
-    flags: () => ["--kubeconfig", path.join(folder, "kubeconfig")],
+    flags: () => ["--kubeconfig", path.join(directory, "kubeconfig")],
   };
 };

@@ -58,9 +58,9 @@ describe("release --force", { timeout: 30_000 }, () => {
 
   it("exits 6 and suggests how to check when the outcome is unknown", async () => {
     coordinator.on["force-release"] = () => ({ status: 502, body: { error: "bad gateway" } });
-    const said = await release(force);
-    expect(said).toMatchObject({ code: 6, stdout: "" });
-    expect(said.stderr).toContain("check the current state with fenceline get shop/orders\n");
+    const result = await release(force);
+    expect(result).toMatchObject({ code: 6, stdout: "" });
+    expect(result.stderr).toContain("check the current state with fenceline get shop/orders\n");
   });
 
   it.each<[string, string[], string]>([
@@ -68,9 +68,9 @@ describe("release --force", { timeout: 30_000 }, () => {
     ["without a reason", ["--force"], "--reason is required for the audit record"],
     ["with control characters in the reason", ["--force", "--reason", "a\u001bb"], "printable characters"],
   ])("exits 2 and sends no request %s", async (_, flags, text) => {
-    const said = await release(flags);
-    expect(said.code).toBe(2);
-    expect(said.stderr).toContain(text);
+    const result = await release(flags);
+    expect(result.code).toBe(2);
+    expect(result.stderr).toContain(text);
     expect(coordinator.calls).toEqual([]);
   });
 

@@ -3,11 +3,17 @@ import { parseFencedResource } from "../../../src/api/fenced-resource.ts";
 import { leaseSchema } from "../../../src/api/lease.ts";
 import { leaseAnnotations, leaseName, resourceLabel } from "../../../src/api/names.ts";
 import { crds } from "../../../src/cli/commands/crds.ts";
-import { outputOf, record, resourceNamed } from "../../../src/cli/commands/get.ts";
-import { cells, heads, secondsBetween, resourceView, timeOf } from "../../../src/cli/output/show.ts";
-import { columns, paintFor, printable, span } from "../../../src/cli/output/text.ts";
+import { parseOutputFormat, serialize, parseResourceArg } from "../../../src/cli/commands/get.ts";
+import {
+  cells,
+  tableHeadings,
+  secondsBetween,
+  resourceView,
+  parseTimestamp,
+} from "../../../src/cli/output/show.ts";
+import { columns, paintFor, printable, formatSeconds } from "../../../src/cli/output/text.ts";
 
-const now = timeOf("2026-12-01T00:01:00.000000Z");
+const now = parseTimestamp("2026-12-01T00:01:00.000000Z");
 if (now === undefined) throw new Error("no time");
 
 const resource = (status: object = {}) =>
@@ -109,7 +115,7 @@ describe("resource table row", () => {
   it("matches the headings in wide output with namespaces", () => {
     const wide = { ...table, wide: true, namespaces: true };
     const one = resourceView(resource({ waiters: 3, boundary: { grantedMark: "40" } }), lease(), now);
-    expect(cells(one, wide)).toHaveLength(heads(wide).length);
+    expect(cells(one, wide)).toHaveLength(tableHeadings(wide).length);
     expect(cells(one, wide).slice(-4)).toEqual(["40", "3", "Status", "None"]);
     expect(cells(one, wide)[0]).toBe("shop");
   });
@@ -119,7 +125,7 @@ describe("resource table row", () => {
     const one = resourceView(resource(), lease({ [leaseAnnotations.holderLabel]: hostile }), now);
     expect(cells(one, table)[1]).toBe("a [31m 2J b c d");
     for (const form of ["json", "yaml"] as const) {
-      const text = record(one.state, form);
+      const text = serialize(one.state, form);
       expect(text).not.toMatch(/[^\P{C}\n]|\p{Zl}|\\u|\\x/u);
       expect(text).toContain("a [31m 2J b c d");
     }
@@ -138,7 +144,7 @@ describe("text formatting", () => {
     [9 * 3600, "9h"],
     [49 * 3600, "2d1h"],
     [400 * 86_400, "400d"],
-  ])("formats %i s as %s", (seconds, text) => expect(span(seconds)).toBe(text));
+  ])("formats %i s as %s", (seconds, text) => expect(formatSeconds(seconds)).toBe(text));
 
   it.each([
     ["2026-12-01T00:00:00Z", 60],
@@ -148,7 +154,7 @@ describe("text formatting", () => {
     ["2026-13-01T00:00:00Z", undefined],
     [null, undefined],
   ])("parses %s only if it is a valid timestamp", (text, seconds) => {
-    const time = timeOf(text);
+    const time = parseTimestamp(text);
     expect(time === undefined ? undefined : secondsBetween(time, now)).toBe(seconds);
   });
 
@@ -189,21 +195,21 @@ describe("text formatting", () => {
 
 describe("argument parsing", () => {
   it("uses the context's namespace unless the resource name includes one", () => {
-    expect(resourceNamed("shop/orders", "other")).toEqual({ namespace: "shop", name: "orders" });
-    expect(resourceNamed("orders", "other")).toEqual({ namespace: "other", name: "orders" });
+    expect(parseResourceArg("shop/orders", "other")).toEqual({ namespace: "shop", name: "orders" });
+    expect(parseResourceArg("orders", "other")).toEqual({ namespace: "other", name: "orders" });
   });
 
   it.each(["", "/", "a/", "/b", "a/b/c", "A/b", "a/b\u001b", `a/${"b".repeat(254)}`])(
     "rejects the resource name %j",
     (text) => {
-      expect(() => resourceNamed(text, "shop")).toThrow("use namespace/name");
+      expect(() => parseResourceArg(text, "shop")).toThrow("use namespace/name");
     },
   );
 
   it("accepts only known output formats", () => {
-    expect(outputOf("json")).toBe("json");
-    expect(outputOf(undefined)).toBeUndefined();
-    expect(() => outputOf("xml")).toThrow("-o xml: expected one of wide, json, yaml");
+    expect(parseOutputFormat("json")).toBe("json");
+    expect(parseOutputFormat(undefined)).toBeUndefined();
+    expect(() => parseOutputFormat("xml")).toThrow("-o xml: expected one of wide, json, yaml");
   });
 });
 

@@ -145,9 +145,9 @@ beforeEach(async () => {
 });
 
 const bundle = async () => {
-  const said = await cli(["support-bundle", ...installation.flags()]);
-  expect(said.code).toBe(0);
-  return said;
+  const output = await cli(["support-bundle", ...installation.flags()]);
+  expect(output.code).toBe(0);
+  return output;
 };
 
 it("includes the diagnostics and no secrets", async () => {

@@ -5,15 +5,15 @@ import path from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startDev, type TestServer } from "../../../src/dev/testing.ts";
 import { ok, type Received, startCoordinator } from "./coordinator.ts";
-import { endAll, fenceline, type Run } from "./fenceline.ts";
-import { cli, type Said } from "./in-process.ts";
+import { killAllRuns, fenceline, type Run } from "./fenceline.ts";
+import { cli, type CliOutput } from "./in-process.ts";
 
 const timeout = 60_000;
 let dev: TestServer;
-let folder: string;
+let directory: string;
 beforeAll(async () => {
-  folder = mkdtempSync(path.join(tmpdir(), "fenceline-tasks-"));
-  const file = path.join(folder, "suspended.yaml");
+  directory = mkdtempSync(path.join(tmpdir(), "fenceline-tasks-"));
+  const file = path.join(directory, "suspended.yaml");
   writeFileSync(
     file,
     `apiVersion: fenceline.dev/v1alpha1
@@ -29,10 +29,10 @@ spec: { resource: graceful, onInterruptedExit: Retry }
   );
   dev = await startDev({ files: [file] });
 });
-afterEach(endAll);
+afterEach(killAllRuns);
 afterAll(async () => {
   await dev.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 /** Runs JavaScript as a task attempt. `program` can call `say(text)` to save a checkpoint. */
@@ -45,11 +45,11 @@ const exec = (task: string, program: string, ...flags: string[]): Run => {
   return fenceline(["exec", "--task", task, ...flags, "--", ...command], dev.env);
 };
 
-const tasks = (...words: string[]): Promise<Said> =>
+const tasks = (...words: string[]): Promise<CliOutput> =>
   cli(["tasks", ...words], { env: { HOME: "/nonexistent", ...dev.env } });
 
 /** Splits stdout into lines and normalizes column padding, which varies between runs. */
-const lines = ({ stdout }: Said): string[] =>
+const lines = ({ stdout }: CliOutput): string[] =>
   stdout.split("\n").map((line) => line.replaceAll(/ {2,}/g, "  "));
 
 describe("exec --task", { timeout }, () => {
@@ -78,7 +78,7 @@ describe("exec --task", { timeout }, () => {
   });
 
   it("rejects task updates from a worker paused past its lease and exits 122", async () => {
-    const go = path.join(folder, "go");
+    const go = path.join(directory, "go");
     const late = exec(
       "shop/late",
       `import { existsSync } from "node:fs";
@@ -89,7 +89,7 @@ describe("exec --task", { timeout }, () => {
       "--label",
       "alice",
     );
-    await late.says("204");
+    await late.waitForOutput("204");
     await dev.pause("alice");
     await dev.expire("alice");
     const next = exec("shop/late", "await say('all of it')", "--label", "bob");
@@ -113,7 +113,7 @@ describe("exec --task", { timeout }, () => {
 
   it("reports who cancelled the task and why", async () => {
     const run = exec("shop/cancelled", "console.log('works'); setInterval(() => {}, 1000)");
-    await run.says("works");
+    await run.waitForOutput("works");
     expect(lines(await tasks("show", "shop/cancelled"))).toContainEqual(
       expect.stringMatching(/^Held by: {2}\S+: expires in \d+s unless renewed$/),
     );
@@ -126,7 +126,7 @@ describe("exec --task", { timeout }, () => {
 
   it("does not count termination by SIGTERM as a failure", async () => {
     const run = exec("shop/stopped", "await say('half'); setInterval(() => {}, 1000)");
-    await run.says("204");
+    await run.waitForOutput("204");
     run.child.kill("SIGTERM");
     expect(await run.ended).toBe(143);
     const { stdout } = await tasks("show", "shop/stopped", "-o", "json");
@@ -143,7 +143,7 @@ describe("exec --task", { timeout }, () => {
       "shop/graceful",
       "process.on('SIGTERM', () => process.exit(0)); console.log('ready'); setInterval(() => {}, 1000)",
     );
-    await run.says("ready");
+    await run.waitForOutput("ready");
     run.child.kill("SIGTERM");
     expect(await run.ended).toBe(124);
     expect(run.stderr()).toContain("Pending (InterruptedExit)");
@@ -187,8 +187,8 @@ it("coalesces checkpoints, then reports the outcome, then releases the lease", {
   const command = [process.execPath, "--input-type=module", "-e", program];
   const run = fenceline(["exec", "--task", "shop/import", ...access, "--", ...command]);
   expect(await run.ended).toBe(0);
-  const said = coordinator.calls.map(({ verb }) => verb).filter((verb) => verb !== "renew");
-  expect(said.filter((verb, at) => verb !== said[at - 1])).toEqual([
+  const result = coordinator.calls.map(({ verb }) => verb).filter((verb) => verb !== "renew");
+  expect(result.filter((verb, at) => verb !== result[at - 1])).toEqual([
     "",
     "acquire",
     "begin",
@@ -234,7 +234,7 @@ describe("tasks", { timeout }, () => {
       stdout: "shop/decided is Pending: it resumes from the start\n",
     });
     expect(lines(await tasks("list"))).toContain(
-      "shop/decided  Pending  Retried  1  " + (await attemptOf("shop/decided")),
+      "shop/decided  Pending  Retried  1  " + (await lastOwnerName("shop/decided")),
     );
     const { items } = JSON.parse((await tasks("list", "-o", "json")).stdout) as { items: object[] };
     expect(items).toContainEqual(expect.objectContaining({ task: "shop/decided", state: "Pending" }));
@@ -259,9 +259,9 @@ describe("tasks", { timeout }, () => {
     [["reconcile", "shop/none", "--outcome", "done"], 2, "--outcome done: expected Succeeded or Failed"],
     [["list", "-o", "xml"], 2, "-o xml: expected one of wide, json, yaml"],
   ])("rejects %j with exit code %i", async (words, code, text) => {
-    const said = await tasks(...words);
-    expect(said).toMatchObject({ code, stdout: "" });
-    expect(said.stderr).toContain(text);
+    const result = await tasks(...words);
+    expect(result).toMatchObject({ code, stdout: "" });
+    expect(result.stderr).toContain(text);
   });
 });
 
@@ -282,7 +282,7 @@ it("sends decisions to the cluster in KUBECONFIG instead of fenceline dev, as re
 });
 
 /** The value of the WHO column, which is the local host name. */
-const attemptOf = async (task: string): Promise<string> => {
+const lastOwnerName = async (task: string): Promise<string> => {
   const { stdout } = await tasks("show", task, "-o", "json");
   const { attempts } = JSON.parse(stdout) as { attempts: { ownerName: string }[] };
   return attempts.at(-1)?.ownerName ?? "";

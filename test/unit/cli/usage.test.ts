@@ -4,15 +4,15 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { cli } from "./in-process.ts";
 
-let folder: string;
-const file = (name: string) => join(folder, name);
+let directory: string;
+const file = (name: string) => join(directory, name);
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), "fenceline-usage-"));
+  directory = await mkdtemp(join(tmpdir(), "fenceline-usage-"));
   await writeFile(file("token"), "a-bearer");
   await writeFile(file("empty"), "\n");
   await writeFile(file("words"), "not a token");
 });
-afterAll(() => rm(folder, { recursive: true }));
+afterAll(() => rm(directory, { recursive: true }));
 
 describe("exec usage errors", { timeout: 30_000 }, () => {
   const to = ["exec", "--resource", "shop/orders", "--server", "https://127.0.0.1:1"];
@@ -90,10 +90,10 @@ describe("exec usage errors", { timeout: 30_000 }, () => {
     ],
     ["a bad account", () => [...to, "--service-account", "A/../b", "--", "true"], "use namespace/name"],
   ])("prints one line and exits 120 for %s", async (_, args, text) => {
-    const said = await cli(args());
-    expect(said.stderr).toContain(text);
-    expect(said.stderr).toMatch(/^fenceline: [^\n]*\n$/);
-    expect(said).toMatchObject({ code: 120, stdout: "" });
+    const result = await cli(args());
+    expect(result.stderr).toContain(text);
+    expect(result.stderr).toMatch(/^fenceline: [^\n]*\n$/);
+    expect(result).toMatchObject({ code: 120, stdout: "" });
   });
 });
 
@@ -105,8 +105,8 @@ it.each<[string, string[]]>([
   ["fenceline get --kube", ["--kubeconfig"]],
   ["fenceline exec --task shop/import -- ", []],
 ])("the shell completes %j", async (line, words) => {
-  const said = await cli(["complete", "fenceline", "--help", "-n"], { env: { COMP_LINE: line } });
-  expect(said).toEqual({ code: 0, stdout: words.map((word) => `${word}\n`).join(""), stderr: "" });
+  const result = await cli(["complete", "fenceline", "--help", "-n"], { env: { COMP_LINE: line } });
+  expect(result).toEqual({ code: 0, stdout: words.map((word) => `${word}\n`).join(""), stderr: "" });
 });
 
 describe("usage errors of other commands", { timeout: 30_000 }, () => {
@@ -123,10 +123,10 @@ describe("usage errors of other commands", { timeout: 30_000 }, () => {
     ],
     ["controller without configuration", ["controller"], "required option '--config <file>' not specified"],
   ])("prints one line and exits 2 for %s", async (_, args, text) => {
-    const said = await cli(args);
-    expect(said.stderr).toContain(text);
-    expect(said.stderr).toMatch(/^fenceline: [^\n]*\n$/);
-    expect(said).toMatchObject({ code: 2, stdout: "" });
+    const result = await cli(args);
+    expect(result.stderr).toContain(text);
+    expect(result.stderr).toMatch(/^fenceline: [^\n]*\n$/);
+    expect(result).toMatchObject({ code: 2, stdout: "" });
   });
 
   it("uses the name kubectl fence when run as a plugin", async () => {
@@ -135,9 +135,9 @@ describe("usage errors of other commands", { timeout: 30_000 }, () => {
   });
 
   it("exits 0 for --help", async () => {
-    const said = await cli(["exec", "--help"]);
-    expect(said).toMatchObject({ code: 0, stderr: "" });
-    expect(said.stdout).toContain("--no-wait");
+    const result = await cli(["exec", "--help"]);
+    expect(result).toMatchObject({ code: 0, stderr: "" });
+    expect(result.stdout).toContain("--no-wait");
   });
 
   it("prints the version", async () => {
@@ -146,7 +146,7 @@ describe("usage errors of other commands", { timeout: 30_000 }, () => {
 
   it("passes --config to the controller and prints a startup error as one line", async () => {
     const controller = ({ config }: { config: string }) => Promise.reject(new Error(`bad\n${config}`));
-    const said = await cli(["controller", "--config", "c.yaml"], { controller });
-    expect(said).toMatchObject({ code: 1, stderr: "fenceline: bad c.yaml\n" });
+    const result = await cli(["controller", "--config", "c.yaml"], { controller });
+    expect(result).toMatchObject({ code: 1, stderr: "fenceline: bad c.yaml\n" });
   });
 });

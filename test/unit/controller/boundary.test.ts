@@ -304,10 +304,10 @@ test("reports side effects with an unknown outcome in a condition, event and met
     message: expect.stringContaining("2 effects were sent"),
   });
   expect(await pending()).toBe(2);
-  const isTold = () => process.told.some(({ reason }) => reason === "EffectUnknown");
-  expect(isTold()).toBe(false);
+  const wasEmitted = () => process.emitted.some(({ reason }) => reason === "EffectUnknown");
+  expect(wasEmitted()).toBe(false);
   old.unknown = 3;
-  await world.until("event for the additional effect", async () => isTold(), 40_000);
+  await world.until("event for the additional effect", async () => wasEmitted(), 40_000);
   old.unknown = 0;
   await world.until(
     "condition cleared",
@@ -315,7 +315,7 @@ test("reports side effects with an unknown outcome in a condition, event and met
     40_000,
   );
   expect(await pending()).toBe(0);
-  expect(process.told.map(({ reason }) => reason)).toEqual(
+  expect(process.emitted.map(({ reason }) => reason)).toEqual(
     expect.arrayContaining(["NeedsReconciliation", "Reconciled"]),
   );
 });

@@ -1,9 +1,9 @@
-import { type HistoryEntry, historyOf } from "../../../src/api/history.ts";
+import { type HistoryEntry, buildHistory } from "../../../src/api/history.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { describe, expect, test } from "vitest";
 import { leaseName } from "../../../src/api/names.ts";
 import { fencedResourceKind, leaseKind } from "../../../src/kube/kinds.ts";
-import { answered, answerLost, notConnected } from "../../harness/in-memory/faults.ts";
+import { respondWithStatus, responseLost, notConnected } from "../../harness/in-memory/faults.ts";
 import { key, makeReadyWorld, makeWorld, name, namespace, type World } from "./world.ts";
 
 const alice = "user:a/1";
@@ -38,7 +38,7 @@ describe("a new resource", () => {
       "update fencedresources/status": 1,
     });
     expect(world.reasons(process)).toEqual(["GuaranteeChanged"]);
-    expect(process.told[0]?.note).toContain("reduces overlap, does not exclude it");
+    expect(process.emitted[0]?.note).toContain("reduces overlap, does not exclude it");
   });
 
   test("reports that a lease without a boundary only reduces overlap", async () => {
@@ -264,7 +264,7 @@ describe("ownership", () => {
     await world.until("free", async () => (await world.status())?.holder === undefined);
     const { earlierTransfers = [], transfers = [] } = (await world.status()) ?? {};
     expect([earlierTransfers.length, transfers.length]).toEqual([10, 10]);
-    expect(historyOf(await world.status()).map(({ token }) => token)).toEqual([
+    expect(buildHistory(await world.status()).map(({ token }) => token)).toEqual([
       null,
       ...Array.from({ length: 19 }, (_, index) => `${index + 4}`),
     ]);
@@ -329,7 +329,7 @@ describe("leadership", () => {
     const second = world.start("two");
     await world.clock.advance(60_000);
     expect(world.api.counts({ client: "two" })).toEqual({});
-    expect(second.told).toEqual([]);
+    expect(second.emitted).toEqual([]);
     await second.stop();
   });
 
@@ -359,12 +359,12 @@ describe("leadership", () => {
     const process = world.start("one");
     const heal = world.api.fault(
       { client: "one", resource: "fencedresources/status" },
-      answered("Forbidden"),
+      respondWithStatus("Forbidden"),
       Number.POSITIVE_INFINITY,
     );
     await world.apply();
     await world.clock.advance(30_000);
-    expect(process.told).toEqual([]);
+    expect(process.emitted).toEqual([]);
     heal();
     await world.ready(120_000);
     expect(world.reasons(process)).toEqual(["GuaranteeChanged"]);
@@ -373,7 +373,7 @@ describe("leadership", () => {
   test("retries after a status conflict and emits its events once", async () => {
     const { world, process } = await makeReadyWorld();
     await world.clock.advance(2000);
-    world.api.fault({ client: "one", resource: "fencedresources/status" }, answered("Conflict"), 3);
+    world.api.fault({ client: "one", resource: "fencedresources/status" }, respondWithStatus("Conflict"), 3);
     await world.grant(alice);
     await world.until("alice shown", async () => (await world.status())?.holder?.identity === alice);
     await world.clock.advance(10_000);
@@ -389,7 +389,7 @@ describe("leadership", () => {
     await world.release();
     await world.until("no holder shown", async () => (await world.status())?.holder === undefined);
     await world.clock.advance(2000);
-    world.api.fault({ client: "one", resource: "fencedresources/status" }, answerLost);
+    world.api.fault({ client: "one", resource: "fencedresources/status" }, responseLost);
     await world.grant(alice);
     await world.until("reported", () => world.note(process, "TokenGranted").length > 1);
     await world.clock.advance(10_000);

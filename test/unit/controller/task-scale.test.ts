@@ -11,13 +11,13 @@ import { written } from "../../support/actor.ts";
 import { leadTasks, tasksFor } from "../../support/tasks.ts";
 
 const isLong = process.env["FENCELINE_LONG"] === "1";
-const [tasksMost, attemptsEach] = isLong ? [1000, 50] : [10, 15];
+const [taskCount, attemptsEach] = isLong ? [1000, 50] : [10, 15];
 const namespace = "shop";
 const containers = [{ name: "app", image: "import:1" }];
 const spec = { ttlSecondsAfterFinished: 60, template: { spec: { containers } } };
 const evicted = [{ type: "DisruptionTarget", status: "True", reason: "EvictionByEvictionAPI" }];
 
-test(`${tasksMost} tasks with ${attemptsEach} attempts each keep writes and object sizes bounded`, {
+test(`${taskCount} tasks with ${attemptsEach} attempts each keep writes and object sizes bounded`, {
   timeout: isLong ? 3_600_000 : 60_000,
 }, async () => {
   let writes = 0;
@@ -43,7 +43,7 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each keep writes and obje
     writes += 1;
     sizes[attemptsStarted] = Math.max(sizes[attemptsStarted] ?? 0, JSON.stringify(now).length);
   };
-  const world = await makeWorld({ api: { onCommit, remembers: false } });
+  const world = await makeWorld({ api: { onCommit, recordRequests: false } });
   const { admin, api, clock, random } = world;
   const { coordinator, cache, transport } = await world.replica("controller");
   const tasks = tasksFor({ transport: api.transport({ name: "attempts" }), clock });
@@ -65,13 +65,13 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each keep writes and obje
     const grant = await coordinator.acquire(asked, new AbortController().signal);
     if (grant.outcome !== "granted") throw new Error(`${job}: ${grant.outcome}`);
     const { token } = grant;
-    const say = async (message: TaskMessage) =>
+    const sendAccepted = async (message: TaskMessage) =>
       expect(await tasks.send(resource, message)).toMatchObject({ outcome: "accepted" });
     const asUsual = { openEffects: 0, newRun: false, fromStart: false, working: false };
-    await say({ kind: "begun", id: job, owner, token, ...asUsual });
+    await sendAccepted({ kind: "begun", id: job, owner, token, ...asUsual });
     const sequence = Number(number);
     const speaker = { owner, holds: true };
-    await say({ kind: "checkpoint", sequence, value: `part ${sequence}`, token, speaker });
+    await sendAccepted({ kind: "checkpoint", sequence, value: `part ${sequence}`, token, speaker });
     await coordinator.release(resource, who, token);
     const isLast = sequence === attemptsEach;
     const status = isLast ? { phase: "Succeeded" } : { phase: "Failed", conditions: evicted };
@@ -81,7 +81,7 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each keep writes and obje
     written(await admin.patch(jobKind, { namespace, name: job }, ended));
   };
 
-  for (let index = 0; index < tasksMost; index += 1) {
+  for (let index = 0; index < taskCount; index += 1) {
     const name = `task${index}`;
     await world.declare({}, { resource: { namespace, name } });
     const { metadata: _, ...rest } = fencedTaskKind.parse({
@@ -91,7 +91,7 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each keep writes and obje
     written(await admin.create(fencedTaskKind, { ...rest, metadata: { namespace, name } }));
   }
   const stop = leadTasks({ transport, clock, random }, { observed: cache });
-  const attempts = tasksMost * attemptsEach;
+  const attempts = taskCount * attemptsEach;
   for (let done = 0; done < attempts; ) {
     await clock.advance(100);
     const next = jobs.splice(0);
@@ -109,9 +109,9 @@ test(`${tasksMost} tasks with ${attemptsEach} attempts each keep writes and obje
   for (const { status } of items)
     expect(status).toMatchObject({ state: "Succeeded", failures: 0, attemptsStarted: attemptsEach });
   console.log(
-    `${tasksMost} tasks, ${attempts} attempts: ${writes / attempts} status writes per attempt, the largest task has ${sizes.at(-1)} bytes`,
+    `${taskCount} tasks, ${attempts} attempts: ${writes / attempts} status writes per attempt, the largest task has ${sizes.at(-1)} bytes`,
   );
-  expect(annotatedSizes).toHaveLength(2 * tasksMost);
+  expect(annotatedSizes).toHaveLength(2 * taskCount);
   expect(Math.max(...annotatedSizes)).toBeLessThan(5_000);
   expect(writes).toBe(4 * attempts);
   expect(sizes.at(-1)).toBeLessThan((sizes[10] ?? 0) * 1.1);

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { answerLost, requestLost } from "../../harness/in-memory/faults.ts";
+import { responseLost, requestLost } from "../../harness/in-memory/faults.ts";
 import { makeTaskWorld, template } from "./task-world.ts";
 
 const statusWrite = { verb: "update", resource: "fencedtasks/status" };
@@ -7,9 +7,9 @@ const jobWrite = { verb: "create", resource: "jobs" };
 
 test.each([
   ["before the expiry was recorded", statusWrite, requestLost, "Running", 1],
-  ["after the expiry was recorded", statusWrite, answerLost, "Pending", 1],
+  ["after the expiry was recorded", statusWrite, responseLost, "Pending", 1],
   ["before the next Job was created", jobWrite, requestLost, "Pending", 1],
-  ["after the next Job was created", jobWrite, answerLost, "Pending", 2],
+  ["after the next Job was created", jobWrite, responseLost, "Pending", 2],
 ])("a new leader completes a takeover that was interrupted %s", async (_when, write, fault, state, jobs) => {
   const world = await makeTaskWorld({ jobTemplate: template, backoffSeconds: 0 });
   const stopFirst = await world.lead("one");

@@ -24,11 +24,11 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
   const { admin, api, clock, random } = world;
   await world.declare({ lease: { durationSeconds: 15 } });
   const coordinator = await world.replica("coordinator");
-  const told: string[] = [];
+  const emitted: string[] = [];
   const effects = { sent: 0, unknown: 0 };
   /** The time of the last transactional checkpoint. */
   const committed: { at: MonoTime | undefined } = { at: undefined };
-  const record: TasksDeps["events"]["record"] = ({ reason, note }) => void told.push(`${reason}: ${note}`);
+  const record: TasksDeps["events"]["record"] = ({ reason, note }) => void emitted.push(`${reason}: ${note}`);
   const tasks = tasksFor({ transport: api.transport({ name: "attempts" }), clock }, record);
 
   const apply = async () => {
@@ -180,7 +180,7 @@ export const makeTaskWorld = async (spec: object = { jobTemplate: template }) =>
     ...world,
     ref,
     tasks,
-    told,
+    told: emitted,
     effects,
     committed,
     apply,

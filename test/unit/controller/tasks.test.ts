@@ -4,7 +4,7 @@ import { noActivity } from "../../../src/core/task-retry.ts";
 import { wallTime } from "../../../src/core/time.ts";
 import { fencedTaskKind, jobKind } from "../../../src/kube/kinds.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
-import { answered, answerLost, makeBarrier, requestLost } from "../../harness/in-memory/faults.ts";
+import { respondWithStatus, responseLost, makeBarrier, requestLost } from "../../harness/in-memory/faults.ts";
 import { written } from "../../support/actor.ts";
 import { makeTaskWorld, template } from "./task-world.ts";
 
@@ -267,7 +267,7 @@ describe("duplicate run prevention", () => {
 
   test.each([
     ["before creating the Job", requestLost],
-    ["after creating the Job", answerLost],
+    ["after creating the Job", responseLost],
   ])("if the controller stops %s, the next leader resumes the same attempt", async (_when, fault) => {
     const world = await makeTaskWorld();
     world.api.fault({ verb: "create", resource: "jobs", client: "one" }, fault, 100);
@@ -376,7 +376,7 @@ describe("duplicate run prevention", () => {
 describe("Job creation failures", () => {
   test("reports the API server's rejection, retries with backoff and clears the condition on success", async () => {
     const world = await makeTaskWorld();
-    const heal = world.api.fault({ verb: "create", resource: "jobs" }, answered("Forbidden"), 1000);
+    const heal = world.api.fault({ verb: "create", resource: "jobs" }, respondWithStatus("Forbidden"), 1000);
     const stop = await world.lead("one");
     await world.apply();
     await world.clock.advance(100_000);
@@ -403,7 +403,7 @@ describe("Job creation failures", () => {
 
   test("retries a rejected Job immediately after a spec change", async () => {
     const world = await makeTaskWorld();
-    world.api.fault({ verb: "create", resource: "jobs" }, answered("Invalid"));
+    world.api.fault({ verb: "create", resource: "jobs" }, respondWithStatus("Invalid"));
     const stop = await world.lead("one");
     await world.apply();
     await world.until("refused", async () => (await world.status())?.reason === "JobRefused");

@@ -6,7 +6,7 @@ import { leaseName, sequenceName } from "../../../src/api/names.ts";
 import type { Boundaries } from "../../../src/boundary/access.ts";
 import { makeBoundaries } from "../../../src/boundary/registry.ts";
 import { makeKubeClient } from "../../../src/kube/client.ts";
-import type { Happening } from "../../../src/kube/events.ts";
+import type { KubeEventInput } from "../../../src/kube/events.ts";
 import { fencedResourceKind, fencedSequenceKind, leaseKind, namespaceKind } from "../../../src/kube/kinds.ts";
 import type { ResourceKey } from "../../../src/token-store/port.ts";
 import { makeActor, written } from "../../support/actor.ts";
@@ -24,7 +24,7 @@ export type World = Awaited<ReturnType<typeof makeWorld>>;
 
 /** A controller process and the events that it emitted. */
 export interface Process extends ControllerProcess {
-  told: Happening[];
+  emitted: KubeEventInput[];
 }
 
 export const makeWorld = async () => {
@@ -69,13 +69,13 @@ export const makeWorld = async () => {
       "log" | "saveHistory"
     > = {},
   ): Process => {
-    const told: Happening[] = [];
-    const events = { record: (happening: Happening) => void told.push(happening) };
+    const emitted: KubeEventInput[] = [];
+    const events = { record: (event: KubeEventInput) => void emitted.push(event) };
     const transport = api.transport({ name: process });
     const controller = startController({ transport, clock, random, events, issuer, boundaries, ...more });
     onTestFinished(() => controller.stop());
     if (leading) controller.lead();
-    return { ...controller, told };
+    return { ...controller, emitted };
   };
 
   return {
@@ -115,9 +115,9 @@ export const makeWorld = async () => {
       written(await client.updateStatus(fencedSequenceKind, draft));
     },
 
-    reasons: (process: Process) => process.told.map(({ reason }) => reason),
+    reasons: (process: Process) => process.emitted.map(({ reason }) => reason),
     note: (process: Process, reason: string) =>
-      process.told.filter((happening) => happening.reason === reason).map(({ note }) => note),
+      process.emitted.filter((event) => event.reason === reason).map(({ note }) => note),
     writes: (client: string, since = 0): Record<string, number> =>
       Object.fromEntries(
         Object.entries(api.counts({ client, since })).filter(([what]) => !what.startsWith("get ")),

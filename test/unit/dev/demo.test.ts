@@ -13,11 +13,11 @@ const demo = path.join(import.meta.dirname, "../../../deploy/demo/demo.ts");
 it("rejects stale writes, keeps the newest row, pays once, completes the task and cleans up", {
   timeout: 180_000,
 }, async () => {
-  const folder = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
+  const directory = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
   // PostgreSQL may run as another user and needs access to the directory.
-  await chmod(folder, 0o755);
+  await chmod(directory, 0o755);
   const { stdout } = await promisify(execFile)(process.execPath, [demo], {
-    env: { PATH: process.env["PATH"], HOME: "/nonexistent", TMPDIR: folder },
+    env: { PATH: process.env["PATH"], HOME: "/nonexistent", TMPDIR: directory },
   });
   const [, offered, accepted] =
     /REJECTED .* FNC01 .*"offered" : "(\d+)", "accepted" : "(\d+)"/.exec(stdout) ?? [];
@@ -34,8 +34,8 @@ it("rejects stale writes, keeps the newest row, pays once, completes the task an
   expect(stdout).toMatch(/alice .*the task did not accept this outcome\n/);
   expect(stdout).toMatch(/State: +Succeeded/);
   expect(stdout).toMatch(new RegExp(`\\n +bob +${accepted} .* Succeeded .*\\n +alice +${offered} .* Moved `));
-  expect(await readdir(folder)).toEqual([]);
-  await rm(folder, { recursive: true });
+  expect(await readdir(directory)).toEqual([]);
+  await rm(directory, { recursive: true });
 });
 
 it.each([
@@ -49,7 +49,7 @@ it.each([
 });
 
 /** Lists running processes whose environment contains `text`. */
-const leftOf = (text: string): string[] =>
+const findProcesses = (text: string): string[] =>
   readdirSync("/proc").filter((pid) => {
     try {
       return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/environ`, "utf8").includes(text);
@@ -63,22 +63,22 @@ it.runIf(existsSync("/proc/self/environ")).each(["SIGINT", "SIGHUP"] as const)(
   "exits quietly and cleans up on %s while a worker is frozen",
   { timeout: 120_000 },
   async (signal) => {
-    const folder = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
-    await chmod(folder, 0o755);
+    const directory = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
+    await chmod(directory, 0o755);
     const child = spawn(process.execPath, [demo], {
-      env: { PATH: process.env["PATH"], HOME: "/nonexistent", TMPDIR: folder },
+      env: { PATH: process.env["PATH"], HOME: "/nonexistent", TMPDIR: directory },
       stdio: ["ignore", "pipe", "pipe"],
     });
-    let said = "";
+    let output = "";
     let complained = "";
-    child.stdout.on("data", (text) => (said += text));
+    child.stdout.on("data", (text) => (output += text));
     child.stderr.on("data", (text) => (complained += text));
-    await expect.poll(() => said, { timeout: 60_000 }).toContain("kill -STOP alice");
+    await expect.poll(() => output, { timeout: 60_000 }).toContain("kill -STOP alice");
     child.kill(signal);
     const [code] = await once(child, "close");
     expect({ code, complained }).toEqual({ code: 130, complained: "" });
-    await expect.poll(() => leftOf(folder), { timeout: 20_000 }).toEqual([]);
-    expect(await readdir(folder)).toEqual([]);
-    await rm(folder, { recursive: true });
+    await expect.poll(() => findProcesses(directory), { timeout: 20_000 }).toEqual([]);
+    expect(await readdir(directory)).toEqual([]);
+    await rm(directory, { recursive: true });
   },
 );

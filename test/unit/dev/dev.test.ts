@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import type { DevServer } from "../../../src/runtime/dev-server.ts";
-import { endAll, fenceline, type Run, script } from "../cli/fenceline.ts";
+import { killAllRuns, fenceline, type Run, script } from "../cli/fenceline.ts";
 
 /** A preload script that exits 99 on any non-loopback lookup or connection. */
 const alone = `
@@ -41,7 +41,7 @@ beforeEach(async () => {
   home = await mkdtemp(path.join(root, "home "));
   env = { HOME: home, NODE_OPTIONS: `--import="${path.join(root, "alone.mjs")}"` };
 });
-afterEach(endAll);
+afterEach(killAllRuns);
 
 interface Started {
   run: Run;
@@ -61,7 +61,7 @@ const stop = async ({ run }: Started): Promise<void> => {
 };
 
 /** Briefly acquires shop/orders and returns the token. */
-const tokenOf = async (...flags: string[]): Promise<number> => {
+const acquireToken = async (...flags: string[]): Promise<number> => {
   const words = ["exec", "--resource", "shop/orders", ...flags, "--"];
   const run = fenceline([...words, "sh", "-c", "echo token=$FENCELINE_TOKEN"], env);
   expect(await run.ended).toBe(0);
@@ -73,7 +73,7 @@ const timeout = 120_000;
 it("is discovered by CLI commands and a second instance, and cleans up on exit", { timeout }, async () => {
   const dev = await start();
   expect(dev.found.server).toMatch(/^https:\/\/127\.0\.0\.1:\d+$/);
-  expect(await tokenOf()).toBe(1);
+  expect(await acquireToken()).toBe(1);
   const got = fenceline(["get", "shop/orders", "-o", "json"], env);
   expect(await got.ended).toBe(0);
   expect(JSON.parse(got.stdout())).toMatchObject({ highestToken: "1", guarantee: "Fenced" });
@@ -134,7 +134,7 @@ it("is reachable as localhost when IPv6 resolves first", { timeout }, async () =
   env["NODE_OPTIONS"] += " --dns-result-order=ipv6first";
   const { server, caFile, tokenFile } = dev.found;
   const named = server.replace("127.0.0.1", "localhost");
-  expect(await tokenOf("--server", named, "--ca-file", caFile, "--token-file", tokenFile)).toBe(1);
+  expect(await acquireToken("--server", named, "--ca-file", caFile, "--token-file", tokenFile)).toBe(1);
   await stop(dev);
 });
 
@@ -160,21 +160,21 @@ it("shuts down cleanly on SIGHUP", { timeout }, async () => {
 
 it("rejects a manifest with an unknown kind, version or field", { timeout }, async () => {
   const file = path.join(home, "kind.yaml");
-  const said = async (manifest: string) => {
+  const errorFor = async (manifest: string) => {
     await writeFile(file, manifest);
     const run = fenceline(["dev", "-f", file], env);
     expect(await run.ended).toBe(2);
     return run.stderr();
   };
-  expect(await said("{ apiVersion: fenceline.dev/v1alpha1, kind: FencedResourse }")).toContain(
+  expect(await errorFor("{ apiVersion: fenceline.dev/v1alpha1, kind: FencedResourse }")).toContain(
     "unknown kind FencedResourse in fenceline.dev/v1alpha1",
   );
-  expect(await said("{ apiVersion: fenceline.dev/v1, kind: FencedResource }")).toContain(
+  expect(await errorFor("{ apiVersion: fenceline.dev/v1, kind: FencedResource }")).toContain(
     "unknown kind FencedResource in fenceline.dev/v1",
   );
-  expect(await said("{ apiVersion: fenceline.dev/v1alpha1, kind: FencedResource, metdata: {} }")).toContain(
-    "kind.yaml: unknown field metdata",
-  );
+  expect(
+    await errorFor("{ apiVersion: fenceline.dev/v1alpha1, kind: FencedResource, metdata: {} }"),
+  ).toContain("kind.yaml: unknown field metdata");
 });
 
 it("reports a --keep directory that cannot be created", { timeout }, async () => {
@@ -188,7 +188,7 @@ it("reports a --keep directory that cannot be created", { timeout }, async () =>
 it("restores --keep state after SIGKILL", { timeout }, async () => {
   const keep = path.join(home, "kept state");
   const killed = await start("--keep", keep);
-  const first = await tokenOf();
+  const first = await acquireToken();
   killed.run.child.kill("SIGKILL");
   await killed.run.ended;
 
@@ -198,12 +198,12 @@ it("restores --keep state after SIGKILL", { timeout }, async () => {
   expect(beside.stderr()).toBe(
     `fenceline: --keep ${keep} is in use by process ${second.found.pid}: stop it, or use another directory\n`,
   );
-  const next = await tokenOf();
+  const next = await acquireToken();
   expect(next).toBeGreaterThan(first);
   await stop(second);
 
   const third = await start("--keep", keep);
-  expect(await tokenOf()).toBeGreaterThan(next);
+  expect(await acquireToken()).toBeGreaterThan(next);
   await stop(third);
   expect(readdirSync(home)).toEqual(["kept state"]);
 });

@@ -5,7 +5,7 @@ import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { startDevGateway } from "../../support/gateway/dev.ts";
 import { startUpstream, type Upstream } from "../../support/gateway/upstream.ts";
-import { endAll, fenceline } from "../cli/fenceline.ts";
+import { killAllRuns, fenceline } from "../cli/fenceline.ts";
 import { cli } from "../cli/in-process.ts";
 
 let upstream: Upstream;
@@ -15,7 +15,7 @@ beforeAll(async () => {
   home = await mkdtemp(path.join(tmpdir(), "fenceline-dev-"));
 });
 afterAll(async () => {
-  endAll();
+  killAllRuns();
   await upstream[Symbol.asyncDispose]();
   await rm(home, { recursive: true, force: true });
 });
@@ -89,7 +89,7 @@ test("blocks a task with an unknown payment outcome until it is reconciled", {
   upstream.answer = (request) => void request.socket.destroy();
   const go = path.join(home, "go");
   const first = exec(`echo works; while [ ! -e "${go}" ]; do sleep 0.1; done`);
-  await first.says("works");
+  await first.waitForOutput("works");
   const token = BigInt(/granted token (\d+)/.exec(first.stderr())?.[1] ?? "");
   expect(await dev.pay("7", token)).toMatchObject({ code: "effect_unknown" });
   await writeFile(go, "");

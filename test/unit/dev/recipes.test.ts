@@ -11,7 +11,7 @@ const run = promisify(execFile);
 const root = path.join(import.meta.dirname, "../../..");
 const timeout = 180_000;
 
-let folder: string;
+let directory: string;
 let env: NodeJS.ProcessEnv;
 
 /** The first block in a language that contains `text`. */
@@ -23,18 +23,18 @@ const block = (page: string, language: string, text: string): string => {
 };
 
 beforeAll(() => {
-  folder = mkdtempSync(path.join(tmpdir(), "fenceline-recipes-"));
-  const command = path.join(folder, "bin/fenceline");
+  directory = mkdtempSync(path.join(tmpdir(), "fenceline-recipes-"));
+  const command = path.join(directory, "bin/fenceline");
   mkdirSync(path.dirname(command));
   writeFileSync(command, `#!/bin/sh\nexec "${process.execPath}" "${root}/bin/fenceline.js" "$@"\n`);
   chmodSync(command, 0o755);
   env = { ...process.env, PATH: `${path.dirname(command)}:${process.env["PATH"]}` };
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 it.each(["README.md", "docs/guides/testing.md"])("TypeScript in %s", { timeout }, async (page) => {
   const source = (file: string) => `"${pathToFileURL(path.join(root, "src", file)).href}"`;
-  const file = path.join(folder, "worker.test.mts");
+  const file = path.join(directory, "worker.test.mts");
   const code = block(page, "ts", "fenceline/testing")
     .replace('"fenceline/client"', source("client/holding.ts"))
     .replace('"fenceline/testing"', source("dev/testing.ts"));
@@ -44,13 +44,16 @@ it.each(["README.md", "docs/guides/testing.md"])("TypeScript in %s", { timeout }
 });
 
 it("Python", { timeout }, async () => {
-  writeFileSync(path.join(folder, "test_worker.py"), block("docs/guides/testing.md", "python", "unittest"));
-  const { stderr } = await run("python3", ["-m", "unittest", "test_worker"], { cwd: folder, env });
+  writeFileSync(
+    path.join(directory, "test_worker.py"),
+    block("docs/guides/testing.md", "python", "unittest"),
+  );
+  const { stderr } = await run("python3", ["-m", "unittest", "test_worker"], { cwd: directory, env });
   expect(stderr).toMatch(/Ran 1 test in [^]*\nOK\n/);
 });
 
 it("Go", { timeout }, async () => {
-  const module = path.join(folder, "go");
+  const module = path.join(directory, "go");
   mkdirSync(module);
   writeFileSync(path.join(module, "go.mod"), "module worker\n\ngo 1.24\n");
   writeFileSync(path.join(module, "worker_test.go"), block("docs/guides/testing.md", "go", "testing"));

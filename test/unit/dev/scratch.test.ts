@@ -13,19 +13,19 @@ test("notifies watchers only of a raised high-water mark or a rejected write", a
   };
   const scratch = makeScratch();
   const standIn = scratch.inPlaceOf(databases);
-  const heard: string[] = [];
-  void standIn.watch?.((resource) => heard.push(resource), new AbortController().signal);
+  const notified: string[] = [];
+  void standIn.watch?.((resource) => notified.push(resource), new AbortController().signal);
   const reached = await standIn.driver({ namespace: "shop", name: "orders" } as ResourceSpec, {});
   if (reached.kind !== "reached") throw new Error("expected the scratch boundary for a missing Secret");
   const { boundary } = reached;
 
   expect(await boundary.advance(1n as Token, "a/1")).toEqual({ outcome: "closed", closing: unissued });
   expect(await boundary.reopen(noToken, undefined, unissued)).toEqual({ outcome: "ok" });
-  expect(heard).toEqual([]);
+  expect(notified).toEqual([]);
   expect(await boundary.advance(1n as Token, "a/1")).toEqual({ outcome: "ok" });
   expect(await boundary.advance(1n as Token, "a/1")).toEqual({ outcome: "ok" });
   expect(scratch.write("shop/orders", 1n as Token, "text")).toBe("written");
-  expect(heard).toEqual(["shop/orders"]);
+  expect(notified).toEqual(["shop/orders"]);
   expect(scratch.write("shop/orders", undefined, "text")).toBe("missing_fencing_token");
-  expect(heard).toEqual(["shop/orders", "shop/orders"]);
+  expect(notified).toEqual(["shop/orders", "shop/orders"]);
 });

@@ -3,7 +3,13 @@ import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { taskPath } from "../../../src/api/task-http.ts";
 import { startDev, type TestServer } from "../../../src/dev/testing.ts";
-import { type Answer, type Caller, type Held, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
+import {
+  type CallerResponse,
+  type Caller,
+  type Held,
+  heldBy,
+  makeCaller,
+} from "../../support/fenceline/caller.ts";
 
 let dev: TestServer;
 let caller: Caller;
@@ -19,7 +25,7 @@ afterAll(async () => {
 });
 
 /** Creates a FencedTask. */
-const declare = (name: string, spec: object = {}): Promise<Answer> =>
+const declare = (name: string, spec: object = {}): Promise<CallerResponse> =>
   caller.post("/apis/fenceline.dev/v1alpha1/namespaces/shop/fencedtasks", {
     apiVersion: "fenceline.dev/v1alpha1",
     kind: "FencedTask",
@@ -27,10 +33,15 @@ const declare = (name: string, spec: object = {}): Promise<Answer> =>
     spec: { resource: name, ...spec },
   });
 
-const say = (name: string, verb: string, held: Partial<Held>, more: object = {}): Promise<Answer> =>
-  caller.post(`${taskPath("shop", name)}/${verb}`, { ...held, ...more });
+const postTask = (
+  name: string,
+  verb: string,
+  held: Partial<Held>,
+  more: object = {},
+): Promise<CallerResponse> => caller.post(`${taskPath("shop", name)}/${verb}`, { ...held, ...more });
 
-const decide = (name: string, more: object) => say(name, "decide", {}, { reason: "she looked", ...more });
+const decide = (name: string, more: object) =>
+  postTask(name, "decide", {}, { reason: "she looked", ...more });
 
 const acquire = async (name: string, label = "alice"): Promise<Held> =>
   heldBy(await caller.acquire(`shop/${name}`, { label, waitMs: 10_000 }));
@@ -52,41 +63,47 @@ const refused = (code: string, detail = "") => ({
 test("records a checkpoint and success, then rejects a further begin", async () => {
   await declare("import");
   const held = await acquire("import");
-  expect(await say("import", "begin", held)).toMatchObject(ok({ id: held.attempt }));
-  expect(await say("import", "begin", held)).toMatchObject(ok({ id: held.attempt }));
+  expect(await postTask("import", "begin", held)).toMatchObject(ok({ id: held.attempt }));
+  expect(await postTask("import", "begin", held)).toMatchObject(ok({ id: held.attempt }));
   const checkpoint = { sequence: 7, value: "row 700" };
-  expect(await say("import", "checkpoint", held, checkpoint)).toMatchObject(ok({ sequence: 7 }));
+  expect(await postTask("import", "checkpoint", held, checkpoint)).toMatchObject(ok({ sequence: 7 }));
   const { body } = await caller.get("/apis/fenceline.dev/v1alpha1/namespaces/shop/fencedtasks/import");
   expect(body["status"]).toMatchObject({ leaseExpiresAt: expect.stringMatching(/^\d{4}-.*:\d\dZ$/) });
-  expect(await say("import", "checkpoint", held, { sequence: 6, value: "row 600" })).toMatchObject(
+  expect(await postTask("import", "checkpoint", held, { sequence: 6, value: "row 600" })).toMatchObject(
     refused("checkpoint_out_of_order", "at checkpoint 7"),
   );
   const done = ok({ task: "shop/import", resource: "shop/import", state: "Succeeded", checkpoint });
-  expect(await say("import", "end", held, { outcome: "Succeeded" })).toMatchObject(done);
-  expect(await say("import", "end", held, { outcome: "Succeeded" })).toMatchObject(done);
+  expect(await postTask("import", "end", held, { outcome: "Succeeded" })).toMatchObject(done);
+  expect(await postTask("import", "end", held, { outcome: "Succeeded" })).toMatchObject(done);
   expect(await caller.get(taskPath("shop", "import"))).toMatchObject(done);
-  expect(await say("import", "begin", held)).toMatchObject(refused("task_ended", "fenceline tasks retry"));
+  expect(await postTask("import", "begin", held)).toMatchObject(
+    refused("task_ended", "fenceline tasks retry"),
+  );
 });
 
 test("rejects and records updates from a superseded attempt", async () => {
   await declare("late");
   const alice = await acquire("late");
-  await say("late", "begin", alice);
-  await say("late", "checkpoint", alice, { sequence: 1, value: "half" });
+  await postTask("late", "begin", alice);
+  await postTask("late", "checkpoint", alice, { sequence: 1, value: "half" });
   const bob = await takeOver("late");
   // Bob holds the lease but has not begun. Alice's attempt is still current, yet cannot update the task.
-  expect(await say("late", "end", alice, { outcome: "Succeeded" })).toMatchObject(refused("lost"));
-  expect(await say("late", "begin", bob)).toMatchObject(ok({ checkpoint: { sequence: 1, value: "half" } }));
+  expect(await postTask("late", "end", alice, { outcome: "Succeeded" })).toMatchObject(refused("lost"));
+  expect(await postTask("late", "begin", bob)).toMatchObject(
+    ok({ checkpoint: { sequence: 1, value: "half" } }),
+  );
   for (const [verb, more] of [
     ["checkpoint", { sequence: 2, value: "all" }],
     ["end", { outcome: "Succeeded" }],
   ] as const)
-    expect(await say("late", verb, alice, more)).toMatchObject({
+    expect(await postTask("late", verb, alice, more)).toMatchObject({
       status: 409,
       body: { code: "stale_fencing_token", token: bob.token },
     });
-  expect(await say("late", "begin", alice)).toMatchObject(refused("lost"));
-  expect(await say("late", "end", bob, { outcome: "Succeeded" })).toMatchObject(ok({ state: "Succeeded" }));
+  expect(await postTask("late", "begin", alice)).toMatchObject(refused("lost"));
+  expect(await postTask("late", "end", bob, { outcome: "Succeeded" })).toMatchObject(
+    ok({ state: "Succeeded" }),
+  );
   const stored = await caller.get("/apis/fenceline.dev/v1alpha1/namespaces/shop/fencedtasks/late");
   expect(stored.body["status"]).toMatchObject({
     refusals: 3,
@@ -100,35 +117,35 @@ test("rejects and records updates from a superseded attempt", async () => {
 test("requires reconciliation after a release without an outcome, even for the same user", async () => {
   await declare("silent");
   const first = await acquire("silent");
-  await say("silent", "begin", first, { working: true });
+  await postTask("silent", "begin", first, { working: true });
   await caller.release("shop/silent", first);
   const next = await acquire("silent", "bob");
-  expect(await say("silent", "begin", next)).toMatchObject(
+  expect(await postTask("silent", "begin", next)).toMatchObject(
     refused("outcome_unknown", "not known yet: retry"),
   );
   for (const ms of [15_000, 11_000]) await dev.advance(ms);
   await expect
-    .poll(() => say("silent", "begin", next))
+    .poll(() => postTask("silent", "begin", next))
     .toMatchObject(refused("task_ended", "shop/silent has work with an unknown outcome (EndUnseen)"));
 });
 
 test("a cancelled attempt cannot finish a retried task", async () => {
   await declare("anew");
   const held = await acquire("anew");
-  await say("anew", "begin", held, { working: true });
+  await postTask("anew", "begin", held, { working: true });
   await decide("anew", { action: "cancel" });
   await decide("anew", { action: "retry", fromStart: true });
   await expect
     .poll(() => caller.get("/apis/fenceline.dev/v1alpha1/namespaces/shop/fencedtasks/anew"))
     .toMatchObject({ body: { status: { attempts: [{ outcome: "Moved", reason: "Cancelled" }] } } });
-  expect(await say("anew", "end", held, { outcome: "Succeeded" })).toMatchObject(refused("lost"));
+  expect(await postTask("anew", "end", held, { outcome: "Succeeded" })).toMatchObject(refused("lost"));
   expect(await caller.get(taskPath("shop", "anew"))).toMatchObject(ok({ state: "Pending" }));
 });
 
 test("force-releases the lease of a timed-out or cancelled attempt that has no Job", async () => {
   await declare("slow", { activeDeadlineSeconds: 3 });
   const alice = await acquire("slow");
-  await say("slow", "begin", alice, { working: true });
+  await postTask("slow", "begin", alice, { working: true });
   await dev.advance(4000);
   const lost = (why: string) => ({
     status: 409,
@@ -137,7 +154,7 @@ test("force-releases the lease of a timed-out or cancelled attempt that has no J
   await expect.poll(() => caller.renew("shop/slow", alice)).toMatchObject(lost("DeadlineExceeded"));
   await dev.advance(15_000);
   const bob = await acquire("slow", "bob");
-  await expect.poll(() => say("slow", "begin", bob, { working: true })).toMatchObject(ok());
+  await expect.poll(() => postTask("slow", "begin", bob, { working: true })).toMatchObject(ok());
   await decide("slow", { action: "cancel" });
   await expect
     .poll(() => caller.renew("shop/slow", bob))
@@ -155,22 +172,22 @@ test("rejects begin unless the token and attempt match the Lease", async () => {
   await declare("mine");
   const held = await acquire("mine");
   for (const wrong of [{ token: "99" }, { attempt: "0f8fad5b-d9cb-469f-a165-70867728950e" }])
-    expect(await say("mine", "begin", { ...held, ...wrong })).toMatchObject(
+    expect(await postTask("mine", "begin", { ...held, ...wrong })).toMatchObject(
       refused("lost", "acquire it first"),
     );
-  expect(await say("mine", "end", held, { outcome: "Moved" })).toMatchObject(refused("task_ended"));
+  expect(await postTask("mine", "end", held, { outcome: "Moved" })).toMatchObject(refused("task_ended"));
   expect(await caller.get(taskPath("shop", "mine"))).toMatchObject(ok({ state: "Pending", generation: "0" }));
 });
 
 test("accepts cancel, retry and reconcile only in valid states", async () => {
   await declare("decided", { maxAttempts: 1 });
   const held = await acquire("decided");
-  await say("decided", "begin", held, { working: true });
+  await postTask("decided", "begin", held, { working: true });
   expect(await decide("decided", { action: "retry" })).toMatchObject(
     refused("task_undecided", "is Running (Working): there is nothing to retry"),
   );
   expect(await decide("decided", { action: "cancel" })).toMatchObject(ok({ state: "Failed" }));
-  expect(await say("decided", "checkpoint", held, { sequence: 1, value: "" })).toMatchObject(
+  expect(await postTask("decided", "checkpoint", held, { sequence: 1, value: "" })).toMatchObject(
     refused("task_ended", "has ended (Failed: Cancelled)"),
   );
   expect(await decide("decided", { action: "retry" })).toMatchObject(ok({ state: "Pending" }));
@@ -182,14 +199,14 @@ test("accepts cancel, retry and reconcile only in valid states", async () => {
 test("only a new Job restarts a finished task that has no jobTemplate", async () => {
   await declare("nightly");
   const held = await acquire("nightly");
-  await say("nightly", "begin", held, { id: "nightly-1" });
-  await say("nightly", "checkpoint", held, { sequence: 1, value: "all" });
-  await say("nightly", "end", held, { outcome: "Succeeded" });
+  await postTask("nightly", "begin", held, { id: "nightly-1" });
+  await postTask("nightly", "checkpoint", held, { sequence: 1, value: "all" });
+  await postTask("nightly", "end", held, { outcome: "Succeeded" });
   await caller.release("shop/nightly", held);
   const next = await acquire("nightly");
   for (const id of [{}, { id: "nightly-1" }])
-    expect(await say("nightly", "begin", next, id)).toMatchObject(refused("task_ended"));
-  const begun = await say("nightly", "begin", next, { id: "nightly-2" });
+    expect(await postTask("nightly", "begin", next, id)).toMatchObject(refused("task_ended"));
+  const begun = await postTask("nightly", "begin", next, { id: "nightly-2" });
   expect(begun).toMatchObject(ok({ id: "nightly-2" }));
   expect(begun.body).not.toHaveProperty("checkpoint");
 });
@@ -197,7 +214,7 @@ test("only a new Job restarts a finished task that has no jobTemplate", async ()
 test("a suspended task rejects new attempts", async () => {
   await declare("suspended", { suspend: true });
   const held = await acquire("suspended");
-  expect(await say("suspended", "begin", held)).toMatchObject(refused("task_ended", "is suspended"));
+  expect(await postTask("suspended", "begin", held)).toMatchObject(refused("task_ended", "is suspended"));
 });
 
 test.each<[string, object, string]>([
@@ -211,13 +228,15 @@ test.each<[string, object, string]>([
 ])("rejects %s with %o", async (verb, more, text) => {
   await declare("typed");
   const held = { attempt: "0f8fad5b-d9cb-469f-a165-70867728950e", token: "1" };
-  const answer = await say("typed", verb, verb === "decide" ? {} : held, more);
+  const answer = await postTask("typed", verb, verb === "decide" ? {} : held, more);
   expect(answer).toMatchObject({ status: 400, body: { code: "invalid_request" } });
   expect(answer.body["detail"]).toContain(text);
 });
 
 test("creates an undeclared task on GET but not on begin", async () => {
   const held = { attempt: "0f8fad5b-d9cb-469f-a165-70867728950e", token: "1" };
-  expect(await say("nobody", "begin", held)).toMatchObject(refused("unknown_task", "there is no FencedTask"));
+  expect(await postTask("nobody", "begin", held)).toMatchObject(
+    refused("unknown_task", "there is no FencedTask"),
+  );
   expect(await caller.get(taskPath("shop", "asked"))).toMatchObject(ok({ resource: "shop/asked" }));
 });

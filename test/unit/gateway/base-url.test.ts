@@ -7,10 +7,10 @@ import { json } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { acquire, connect, gatewayFetch } from "../../../src/client/index.ts";
 import { startTcpProxy } from "../../harness/fault-proxy/tcp.ts";
-import { type AgentProcess, endAgents, startAgent } from "../../support/agent/agent.ts";
+import { type AgentProcess, killAgents, startAgent } from "../../support/agent/agent.ts";
 import { startResourceGateway } from "../../support/gateway/resource.ts";
 import { startUpstream, type Upstream } from "../../support/gateway/upstream.ts";
-import { endAll, fenceline } from "../cli/fenceline.ts";
+import { killAllRuns, fenceline } from "../cli/fenceline.ts";
 import { cli } from "../cli/in-process.ts";
 
 let upstream: Upstream;
@@ -21,8 +21,8 @@ beforeEach(async () => {
   gateway = await startResourceGateway({ upstream: upstream.url });
 });
 afterEach(async () => {
-  endAgents();
-  endAll();
+  killAgents();
+  killAllRuns();
   await gateway[Symbol.asyncDispose]();
   await upstream[Symbol.asyncDispose]();
 });
@@ -46,7 +46,7 @@ describe("agent", { timeout: 60_000 }, () => {
   const start = async (env = {}) =>
     startAgent({
       ...gateway.found,
-      folder: join(gateway.directory, "pod"),
+      directory: join(gateway.directory, "pod"),
       resources: "orders,reports",
       env: {
         FENCELINE_GATEWAY_SERVER: gateway.found.server,

@@ -84,67 +84,67 @@ const pay = (gateway: TestGateway) =>
     headers: { authorization: "Bearer sk_1", "content-type": "application/json", "if-none-match": "*" },
     body: "{}",
   });
-const looks = () => upstream.arrived.filter(({ method }) => method === "GET");
+const probeRequests = () => upstream.arrived.filter(({ method }) => method === "GET");
 const effectOf = async ({ ledger }: TestGateway) => {
   const [entry] = await ledger.list({ open: false });
   if (entry === undefined) throw new Error("nothing was sent");
   return effectRecord(entry);
 };
-const says =
+const respondWith =
   (status: number, text: string): Upstream["answer"] =>
   (_request, response) =>
     void response.writeHead(status).end(text);
 
 /** Advances the clock to trigger the next probe. */
-const another = async (): Promise<void> => {
-  const next = looks().length;
+const triggerNextProbe = async (): Promise<void> => {
+  const next = probeRequests().length;
   await vi.waitUntil(() => pauses().length > next);
   await clock.advance(pauses()[next] ?? 0);
-  await vi.waitUntil(() => looks().length > next);
+  await vi.waitUntil(() => probeRequests().length > next);
 };
 
 describe("automatic probes with the caller's credentials", () => {
   test("records a found payment as succeeded, with a reason, and does not resend", async () => {
-    const gateway = await start(says(200, '{"data":[{"status":"paid"}]}'));
+    const gateway = await start(respondWith(200, '{"data":[{"status":"paid"}]}'));
     expect(await pay(gateway)).toMatchObject({
       status: 502,
       code: "effect_unknown",
       body: expect.stringContaining("retry with the same key"),
     });
-    await another();
+    await triggerNextProbe();
     await expect.poll(() => effectOf(gateway)).toMatchObject({ state: "succeeded" });
     const { sends, decision } = await effectOf(gateway);
     const url = `/payments?request=${sends[0]?.key}`;
     expect(decision?.reason).toBe(`automatic probe: GET ${url}: 200, succeeded`);
-    expect(looks()).toMatchObject([{ url: `/api${url}`, headers: { authorization: "Bearer sk_1" } }]);
-    expect(looks()[0]?.headers).not.toHaveProperty("content-type");
-    expect(looks()[0]?.headers).not.toHaveProperty("if-none-match");
+    expect(probeRequests()).toMatchObject([{ url: `/api${url}`, headers: { authorization: "Bearer sk_1" } }]);
+    expect(probeRequests()[0]?.headers).not.toHaveProperty("content-type");
+    expect(probeRequests()[0]?.headers).not.toHaveProperty("if-none-match");
     expect(await pay(gateway)).toMatchObject({ status: 409, code: "effect_expired" });
     expect(upstream.arrived).toHaveLength(2);
   });
 
   test("treats an absent payment as rejected only if the profile allows it and a minute has passed", async () => {
-    const gateway = await start(says(404, "{}"), { absent: "rejected" });
+    const gateway = await start(respondWith(404, "{}"), { absent: "rejected" });
     await pay(gateway);
-    await another();
+    await triggerNextProbe();
     expect(await effectOf(gateway)).toMatchObject({ state: "unknown" });
     clock.suspend(60_000);
-    await another();
+    await triggerNextProbe();
     await expect.poll(() => effectOf(gateway)).toMatchObject({ state: "rejected" });
 
-    const careful = await start(says(404, "{}"));
+    const careful = await start(respondWith(404, "{}"));
     await pay(careful);
     clock.suspend(60_000);
-    await another();
-    await another();
+    await triggerNextProbe();
+    await triggerNextProbe();
     expect(await effectOf(careful)).toMatchObject({ state: "unknown" });
   });
 
   test("probes ten times with backoff regardless of caller retries", async () => {
-    const gateway = await start(says(503, "later"));
+    const gateway = await start(respondWith(503, "later"));
     await pay(gateway);
     await pay(gateway);
-    for (let at = 0; at < 10; at += 1) await another();
+    for (let at = 0; at < 10; at += 1) await triggerNextProbe();
     expect(pauses()).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 256, 512].map((seconds) => seconds * 1000));
     expect(await effectOf(gateway)).toMatchObject({ state: "unknown" });
     // A later retry restarts probing.
@@ -158,11 +158,11 @@ describe("automatic probes with the caller's credentials", () => {
   test("times out a probe after ten seconds", async () => {
     const gateway = await start(() => undefined);
     await pay(gateway);
-    await another();
+    await triggerNextProbe();
     await clock.advance(9_999);
     expect(pauses()).toHaveLength(1);
     await clock.advance(1);
-    await another();
+    await triggerNextProbe();
     expect(await effectOf(gateway)).toMatchObject({ state: "unknown" });
   });
 });
@@ -184,7 +184,7 @@ describe("manual probes", () => {
   };
 
   test("probes immediately and records the operator's name", async () => {
-    const gateway = await start(says(200, '{"data":[{"status":"declined"}]}'));
+    const gateway = await start(respondWith(200, '{"data":[{"status":"declined"}]}'));
     expect(await operator(gateway)).toMatchObject({
       code: 1,
       stderr: expect.stringContaining("nothing was ever sent under it"),
@@ -194,26 +194,26 @@ describe("manual probes", () => {
       code: 1,
       stderr: expect.stringMatching(/may not/),
     });
-    expect(looks()).toEqual([]);
+    expect(probeRequests()).toEqual([]);
     const { code, stdout } = await operator(gateway);
     expect(stdout).toMatch(
       /^shop\/orders POST:payments\/4711 is rejected: .* \(GET \/payments\?request=.*: 200, rejected\)\n$/,
     );
     expect(code).toBe(0);
-    expect(looks()).toMatchObject([{ headers: { authorization: "Bearer sk_2" } }]);
+    expect(probeRequests()).toMatchObject([{ headers: { authorization: "Bearer sk_2" } }]);
     expect(await effectOf(gateway)).toMatchObject({
       decision: { reason: expect.stringMatching(/^olga: GET/) },
     });
   });
 
   test("does not probe an in-flight effect or with a profile that has no probe", async () => {
-    const gateway = await start(says(200, "{}"));
+    const gateway = await start(respondWith(200, "{}"));
     upstream.answer = () => undefined;
     const leaving = new AbortController();
     const paying = gateway.ask("POST", "/payments", { signal: leaving.signal }).catch(() => undefined);
     await vi.waitUntil(() => upstream.arrived.length === 1);
     expect((await operator(gateway)).stdout).toContain("is sent: in flight");
-    expect(looks()).toEqual([]);
+    expect(probeRequests()).toEqual([]);
     leaving.abort();
     await paying;
 
@@ -225,7 +225,7 @@ describe("manual probes", () => {
   });
 
   test("ignores a caller-supplied Host header", async () => {
-    const gateway = await start(says(404, ""));
+    const gateway = await start(respondWith(404, ""));
     await pay(gateway);
     const caller = gatewayCaller(`https://127.0.0.1:${gateway.port}`, gateway.ca, {
       authorization: "Bearer operator",
@@ -234,7 +234,7 @@ describe("manual probes", () => {
     const at = "/v1/namespaces/shop/resources/orders/effects/POST:payments/4711/probe";
     const asked = (headers: object) => caller.ask("POST", at, { body: JSON.stringify({ headers }) });
     expect(await asked({ Host: "elsewhere.example" })).toMatchObject({ status: 200 });
-    expect(looks()).toMatchObject([{ headers: { host: new URL(upstream.url).host } }]);
+    expect(probeRequests()).toMatchObject([{ headers: { host: new URL(upstream.url).host } }]);
     expect(await asked({ "a b": "c" })).toMatchObject({ status: 400 });
     await caller.close();
   });

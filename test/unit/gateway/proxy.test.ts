@@ -29,22 +29,22 @@ afterEach(async () => {
   for (const one of open.splice(0).toReversed()) await one[Symbol.asyncDispose]();
 });
 
-const who = "fenceline-authorization: Bearer worker\r\nfencing-token: 42\r\nidempotency-key: 1\r\n";
+const callerHeaders = "fenceline-authorization: Bearer worker\r\nfencing-token: 42\r\nidempotency-key: 1\r\n";
 
 /** Sends raw bytes and returns the response once it matches `until` or the connection closes. */
 const raw = async ({ port, ca }: TestGateway, text: string, until = /^HTTP\/1.1 [2-5]/m): Promise<string> => {
   const socket = connect({ port, host: "127.0.0.1", ca });
-  let said = "";
-  socket.setEncoding("latin1").on("data", (part: string) => (said += part));
+  let responseText = "";
+  socket.setEncoding("latin1").on("data", (part: string) => (responseText += part));
   socket.on("error", () => undefined);
   socket.write(text);
-  await expect.poll(() => socket.destroyed || until.test(said), { timeout: 5000 }).toBe(true);
+  await expect.poll(() => socket.destroyed || until.test(responseText), { timeout: 5000 }).toBe(true);
   socket.destroy();
-  return said;
+  return responseText;
 };
 
 /** Starts a raw TCP upstream that calls `say` after receiving the request headers. */
-const startSpeaker = async (say: (socket: Socket) => void): Promise<string> => {
+const startRawUpstream = async (say: (socket: Socket) => void): Promise<string> => {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
@@ -83,21 +83,30 @@ describe("restricts requests to the resource's upstream and base path", () => {
     "/a#b",
   ])("rejects %s", async (path) => {
     const gateway = await start();
-    const said = await raw(gateway, `GET ${proxyPath}${path} HTTP/1.1\r\nhost: x\r\n${who}\r\n`);
-    expect(said).toMatch(/^HTTP\/1.1 400 /);
+    const responseText = await raw(
+      gateway,
+      `GET ${proxyPath}${path} HTTP/1.1\r\nhost: x\r\n${callerHeaders}\r\n`,
+    );
+    expect(responseText).toMatch(/^HTTP\/1.1 400 /);
     expect(upstream.arrived).toEqual([]);
   });
 
   test("rejects an absolute URL as the request target", async () => {
     const gateway = await start();
-    const said = await raw(gateway, `GET http://127.0.0.1:1${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}\r\n`);
-    expect(said).toMatch(/^HTTP\/1.1 400 /);
+    const responseText = await raw(
+      gateway,
+      `GET http://127.0.0.1:1${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}\r\n`,
+    );
+    expect(responseText).toMatch(/^HTTP\/1.1 400 /);
     expect(upstream.arrived).toEqual([]);
   });
 
   test("replaces the Host header and the gateway's path prefix", async () => {
     const gateway = await start({ upstream: `${upstream.url}/api/`, allowed: [`${upstream.url}/api`] });
-    await raw(gateway, `GET ${proxyPath}/a%20b?q=%2F..%2F HTTP/1.1\r\nhost: elsewhere.example\r\n${who}\r\n`);
+    await raw(
+      gateway,
+      `GET ${proxyPath}/a%20b?q=%2F..%2F HTTP/1.1\r\nhost: elsewhere.example\r\n${callerHeaders}\r\n`,
+    );
     expect(upstream.arrived).toMatchObject([
       { url: "/api/a%20b?q=%2F..%2F", headers: { host: new URL(upstream.url).host } },
     ]);
@@ -174,15 +183,15 @@ describe("headers and bodies", () => {
       response.writeHead(200, { connection: "x-private", "x-public": "1" }).end("ok");
     };
     for (const method of ["GET", "POST"]) {
-      const said = await raw(
+      const responseText = await raw(
         gateway,
-        `${method} ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}connection: keep-alive, x-hop\r\nx-hop: 1\r\n` +
+        `${method} ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}connection: keep-alive, x-hop\r\nx-hop: 1\r\n` +
           "te: trailers\r\nproxy-authorization: Basic x\r\nkeep-alive: 1\r\nx-own: 1\r\nauthorization: Bearer theirs\r\n" +
           "content-length: 0\r\n\r\n",
       );
-      expect(said).toMatch(/set-cookie: a=1\r\nset-cookie: b=2/i);
-      expect(said).toMatch(/x-public: 1/i);
-      expect(said).not.toMatch(/x-private/i);
+      expect(responseText).toMatch(/set-cookie: a=1\r\nset-cookie: b=2/i);
+      expect(responseText).toMatch(/x-public: 1/i);
+      expect(responseText).not.toMatch(/x-private/i);
     }
     expect(upstream.arrived).toHaveLength(2);
     for (const { headers } of upstream.arrived) {
@@ -202,18 +211,21 @@ describe("headers and bodies", () => {
     ["a repeated Idempotency-Key header", "idempotency-key: 2\r\ncontent-length: 0\r\n\r\n"],
   ])("rejects %s", async (_, rest) => {
     const gateway = await start();
-    const said = await raw(gateway, `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}${rest}`);
-    expect(said).toMatch(/^HTTP\/1.1 400 /);
+    const responseText = await raw(
+      gateway,
+      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}${rest}`,
+    );
+    expect(responseText).toMatch(/^HTTP\/1.1 400 /);
     expect(upstream.arrived).toEqual([]);
   });
 
   test("handles Expect: 100-continue without forwarding it", async () => {
     const gateway = await start();
-    const said = await raw(
+    const responseText = await raw(
       gateway,
-      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}expect: 100-continue\r\ncontent-length: 2\r\n\r\nab`,
+      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}expect: 100-continue\r\ncontent-length: 2\r\n\r\nab`,
     );
-    expect(said).toMatch(/^HTTP\/1.1 100 Continue\r\n\r\nHTTP\/1.1 201 /);
+    expect(responseText).toMatch(/^HTTP\/1.1 100 Continue\r\n\r\nHTTP\/1.1 201 /);
     expect(upstream.arrived).toMatchObject([{ body: "ab" }]);
     expect(upstream.arrived[0]?.headers).not.toHaveProperty("expect");
   });
@@ -239,8 +251,9 @@ describe("headers and bodies", () => {
     const gateway = await start();
     const socket = connect({ port: gateway.port, host: "127.0.0.1", ca: gateway.ca });
     const closed = once(socket, "close");
-    socket.write(`POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}content-length: 10\r\n\r\nhalf`, () =>
-      setTimeout(() => socket.destroy(), 100),
+    socket.write(
+      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}content-length: 10\r\n\r\nhalf`,
+      () => setTimeout(() => socket.destroy(), 100),
     );
     await closed;
     expect(await gateway.ask("GET", "/b")).toMatchObject({ status: 200 });
@@ -256,7 +269,7 @@ describe("headers and bodies", () => {
     const ended = once(socket, "close");
     let length = 0;
     socket.write(
-      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\nconnection: close\r\n${who}content-length: 0\r\n\r\n`,
+      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\nconnection: close\r\n${callerHeaders}content-length: 0\r\n\r\n`,
     );
     socket.pause();
     await expect.poll(() => upstream.arrived.length).toBe(1);
@@ -272,10 +285,10 @@ describe("headers and bodies", () => {
   test("rejects an oversized chunked body and keeps the connection usable", async () => {
     const gateway = await start({ spec: { requestLimitKiB: 1 } });
     const chunk = `10000\r\n${"x".repeat(65_536)}\r\n`;
-    const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}transfer-encoding: chunked\r\n\r\n`;
-    const next = `GET ${proxyPath}/b HTTP/1.1\r\nhost: x\r\n${who}\r\n`;
-    const said = await raw(gateway, `${head}${chunk.repeat(200)}0\r\n\r\n${next}`, /HTTP\/1.1 200 /);
-    expect(said).toMatch(/^HTTP\/1.1 413 [^]*HTTP\/1.1 200 /);
+    const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}transfer-encoding: chunked\r\n\r\n`;
+    const next = `GET ${proxyPath}/b HTTP/1.1\r\nhost: x\r\n${callerHeaders}\r\n`;
+    const responseText = await raw(gateway, `${head}${chunk.repeat(200)}0\r\n\r\n${next}`, /HTTP\/1.1 200 /);
+    expect(responseText).toMatch(/^HTTP\/1.1 413 [^]*HTTP\/1.1 200 /);
     expect(upstream.arrived).toMatchObject([{ url: "/b" }]);
   });
 
@@ -331,7 +344,7 @@ describe("large, slow, early and truncated responses", () => {
     const gateway = await start();
     const cookies = Array.from({ length: 20 }, (_, at) => `c${at}=${"x".repeat(4000)}`);
     upstream.answer = (_request, response) => response.writeHead(201, { "set-cookie": cookies }).end();
-    const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}content-length: 0\r\n\r\n`;
+    const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}content-length: 0\r\n\r\n`;
     expect(await raw(gateway, head)).toMatch(/^HTTP\/1.1 201 /);
   });
 
@@ -341,7 +354,7 @@ describe("large, slow, early and truncated responses", () => {
     upstream.answer = (_request, response) => response.writeHead(200).end(Buffer.alloc(30 * 1024 * 1024));
     const socket = connect({ port: gateway.port, host: "127.0.0.1", ca: gateway.ca });
     socket.on("error", () => undefined);
-    const ours = who.replace("key: 1", "key: 4711");
+    const ours = callerHeaders.replace("key: 1", "key: 4711");
     socket.write(`POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${ours}content-length: 0\r\n\r\n`);
     await once(socket, "readable");
     await expect.poll(() => clock.pending()).toBeGreaterThan(0);
@@ -360,12 +373,12 @@ describe("large, slow, early and truncated responses", () => {
     const bytes = large.subarray(0, 1000);
     upstream.answer = (_request, response) => response.writeHead(200).end(bytes);
     await gateway.ask("POST", "/a");
-    const said = await raw(
+    const responseText = await raw(
       gateway,
-      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who.replace("key: 1", "key: 4711")}content-length: 0\r\n\r\n`,
+      `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders.replace("key: 1", "key: 4711")}content-length: 0\r\n\r\n`,
     );
-    expect(said).toContain("fenceline-effect: replayed");
-    expect(said.endsWith(bytes.toString("latin1"))).toBe(true);
+    expect(responseText).toContain("fenceline-effect: replayed");
+    expect(responseText.endsWith(bytes.toString("latin1"))).toBe(true);
   });
 
   test("records a large response when the caller disconnects midway", async () => {
@@ -375,7 +388,7 @@ describe("large, slow, early and truncated responses", () => {
       response.writeHead(200, { "content-length": large.length }).write(large.subarray(0, 1024 * 1024));
       void rest.promise.then(() => response.end(large.subarray(1024 * 1024)));
     };
-    const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who.replace("key: 1", "key: 4711")}content-length: 0\r\n\r\n`;
+    const head = `POST ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders.replace("key: 1", "key: 4711")}content-length: 0\r\n\r\n`;
     // Read the first chunk and disconnect.
     expect(await raw(gateway, head)).toMatch(/^HTTP\/1.1 200 /);
     rest.resolve();
@@ -390,8 +403,8 @@ describe("large, slow, early and truncated responses", () => {
     [1, "effect_unknown"],
     [100_000, "broke off"],
   ])("treats a response truncated after %i bytes as unknown", async (length, first) => {
-    const said = `HTTP/1.1 200 OK\r\ncontent-length: 200000\r\n\r\n${"x".repeat(length)}`;
-    const gateway = await start({ upstream: await startSpeaker((socket) => socket.end(said)) });
+    const responseText = `HTTP/1.1 200 OK\r\ncontent-length: 200000\r\n\r\n${"x".repeat(length)}`;
+    const gateway = await start({ upstream: await startRawUpstream((socket) => socket.end(responseText)) });
     const answer = await gateway.ask("POST", "/a").catch(() => ({ code: "broke off" }));
     expect(answer.code).toBe(first);
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 502, code: "effect_unknown" });
@@ -418,19 +431,19 @@ describe("large, slow, early and truncated responses", () => {
 
   test("propagates a truncated GET response to the caller", async () => {
     const half = "HTTP/1.1 200 OK\r\ncontent-length: 200000\r\n\r\nx";
-    const gateway = await start({ upstream: await startSpeaker((socket) => socket.end(half)) });
+    const gateway = await start({ upstream: await startRawUpstream((socket) => socket.end(half)) });
     await expect(gateway.ask("GET", "/a")).rejects.toThrow("other side closed");
   });
 
   test("an upstream timeout leaves an effect unknown and a GET retryable", async () => {
-    const gateway = await start({ upstream: await startSpeaker(() => undefined), answerMs: 300 });
+    const gateway = await start({ upstream: await startRawUpstream(() => undefined), answerMs: 300 });
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 502, code: "effect_unknown" });
     expect(await gateway.ask("GET", "/a")).toMatchObject({ status: 503, code: "upstream_unavailable" });
   });
 
   test("records a response that arrives before the request is fully read", async () => {
     const early = "HTTP/1.1 413 Content Too Large\r\ncontent-length: 2\r\n\r\nno";
-    const gateway = await start({ upstream: await startSpeaker((socket) => socket.write(early)) });
+    const gateway = await start({ upstream: await startRawUpstream((socket) => socket.write(early)) });
     const body = randomBytes(1024 * 1024);
     expect(await gateway.ask("POST", "/a", { body })).toMatchObject({ status: 413, body: "no" });
     expect(await gateway.ask("POST", "/a", { body })).toMatchObject({
@@ -446,14 +459,14 @@ describe("large, slow, early and truncated responses", () => {
           .setNoDelay()
           .write(text.slice(at, at + size), () => setTimeout(() => write(socket, at + size), 1));
     };
-    const gateway = await start({ upstream: await startSpeaker(write) });
+    const gateway = await start({ upstream: await startRawUpstream(write) });
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 201, body: "HTTP/1.1 100" });
   });
 
   test("skips 103 Early Hints", async () => {
     const hinted =
       "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\nHTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
-    const gateway = await start({ upstream: await startSpeaker((socket) => socket.write(hinted)) });
+    const gateway = await start({ upstream: await startRawUpstream((socket) => socket.write(hinted)) });
     expect(await gateway.ask("POST", "/a")).toMatchObject({ status: 200, body: "ok" });
   });
 
@@ -493,10 +506,10 @@ describe("large, slow, early and truncated responses", () => {
       response.writeHead(200).write("first ");
       void rest.promise.then(() => response.end("last"));
     };
-    const said = await raw(gateway, `GET ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${who}\r\n`);
+    const responseText = await raw(gateway, `GET ${proxyPath}/a HTTP/1.1\r\nhost: x\r\n${callerHeaders}\r\n`);
     rest.resolve();
-    expect(said).toMatch(/^HTTP\/1.1 200 /);
-    expect(said).not.toContain("last");
+    expect(responseText).toMatch(/^HTTP\/1.1 200 /);
+    expect(responseText).not.toContain("last");
   });
 
   test("aborts the upstream GET when the caller disconnects", async () => {

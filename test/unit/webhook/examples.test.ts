@@ -8,8 +8,8 @@ import { attemptJob } from "../../../src/controller/task/job.ts";
 import { inject } from "../../../src/webhook/inject.ts";
 import { settings, type TestContainer, type TestPod } from "../../support/pods.ts";
 
-const folder = path.join(import.meta.dirname, "../../../deploy/examples");
-const files = globSync("*.yaml", { cwd: folder });
+const directory = path.join(import.meta.dirname, "../../../deploy/examples");
+const files = globSync("*.yaml", { cwd: directory });
 
 interface Spec {
   template?: TestPod;
@@ -47,7 +47,7 @@ const podsOf = ({ template, jobTemplate, templates = [] }: Spec): TestPod[] => [
 
 /** Every example pod with its file name. */
 const pods = files.flatMap((file) =>
-  parseAllDocuments(readFileSync(path.join(folder, file), "utf8"))
+  parseAllDocuments(readFileSync(path.join(directory, file), "utf8"))
     .map((document) => document.toJS() as Manifest)
     .flatMap((one) => one.items ?? [one])
     .flatMap((one) =>

@@ -1,7 +1,7 @@
 import { request } from "node:https";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { bodyMaxBytes } from "../../../src/api/http.ts";
-import { injectPath, reviewMaxBytes } from "../../../src/api/injection.ts";
+import { maxApiBodyBytes } from "../../../src/api/http.ts";
+import { injectPath, maxReviewBytes } from "../../../src/api/injection.ts";
 import { systemClock, systemRandom } from "../../../src/runtime/clock.ts";
 import { listen, makeApiServer } from "../../../src/runtime/http/server.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
@@ -64,7 +64,7 @@ test("a pod that opts in gets a JSON patch under the uid of the review", async (
 describe("large reviews", () => {
   const small = JSON.stringify(review(optedIn()));
   const large = JSON.stringify(
-    review(optedIn({}, { containers: [{ name: "app", image: "i".repeat(bodyMaxBytes) }] })),
+    review(optedIn({}, { containers: [{ name: "app", image: "i".repeat(maxApiBodyBytes) }] })),
   );
   let port: number;
   let begun = 0;
@@ -74,7 +74,7 @@ describe("large reviews", () => {
   });
 
   /** Sends `text` on a new connection, declaring a Content-Length of `length`. */
-  const ask = (localAddress: string, text: string, length = text.length) => {
+  const startUpload = (localAddress: string, text: string, length = text.length) => {
     const headers = { "content-type": "application/json", "content-length": length };
     const asked = request({
       port,
@@ -98,42 +98,42 @@ describe("large reviews", () => {
     return { asked, status };
   };
   /** Fills every concurrency slot with an unfinished upload. */
-  const endless = async (localAddress: string) => {
+  const fillSlots = async (localAddress: string) => {
     const before = begun;
-    const all = Array.from({ length: 32 }, () => ask(localAddress, large, large.length + 1).asked);
+    const all = Array.from({ length: 32 }, () => startUpload(localAddress, large, large.length + 1).asked);
     await expect.poll(() => begun).toBe(before + 32);
     return all;
   };
 
   test("block only other large reviews from the same address when stalled", async () => {
-    const crowd = await endless("127.0.0.2");
+    const stalled = await fillSlots("127.0.0.2");
     let answered = false;
     const before = begun;
-    const behind = ask("127.0.0.2", large);
+    const behind = startUpload("127.0.0.2", large);
     void behind.status.then(() => (answered = true));
     await expect.poll(() => begun).toBe(before + 1);
-    expect(await ask("127.0.0.2", small).status).toBe(200);
-    expect(await ask("127.0.0.1", large).status).toBe(200);
+    expect(await startUpload("127.0.0.2", small).status).toBe(200);
+    expect(await startUpload("127.0.0.1", large).status).toBe(200);
     expect(answered).toBe(false);
-    crowd[0]?.destroy();
+    stalled[0]?.destroy();
     expect(await behind.status).toBe(200);
-    for (const each of crowd) each.destroy();
+    for (const each of stalled) each.destroy();
   });
 
   test("free their slot when aborted, oversized or malformed", async () => {
-    const crowd = await endless("127.0.0.3");
+    const stalled = await fillSlots("127.0.0.3");
     const before = begun;
-    const gone = Array.from({ length: 33 }, () => ask("127.0.0.3", large).asked);
+    const gone = Array.from({ length: 33 }, () => startUpload("127.0.0.3", large).asked);
     await expect.poll(() => begun).toBe(before + 33);
-    for (const each of [...gone, ...crowd]) each.destroy();
+    for (const each of [...gone, ...stalled]) each.destroy();
     for (const [text, length, status] of [
-      ["{", reviewMaxBytes + 1, 413],
-      ["x".repeat(bodyMaxBytes + 1), undefined, 400],
+      ["{", maxReviewBytes + 1, 413],
+      ["x".repeat(maxApiBodyBytes + 1), undefined, 400],
     ] as const) {
-      const answers = Array.from({ length: 33 }, () => ask("127.0.0.3", text, length).status);
+      const answers = Array.from({ length: 33 }, () => startUpload("127.0.0.3", text, length).status);
       expect(await Promise.all(answers)).toEqual(answers.map(() => status));
     }
-    expect(await ask("127.0.0.3", large).status).toBe(200);
+    expect(await startUpload("127.0.0.3", large).status).toBe(200);
   });
 });
 
@@ -179,7 +179,7 @@ test.each<[string, string, number]>([
   ["invalid JSON", "{", 400],
   ["an empty object", "{}", 400],
   ["an older version", JSON.stringify({ ...review({}), apiVersion: "admission.k8s.io/v1beta1" }), 400],
-  ["an oversized body", JSON.stringify(review("x".repeat(reviewMaxBytes))), 413],
+  ["an oversized body", JSON.stringify(review("x".repeat(maxReviewBytes))), 413],
 ])("returns a problem response for %s", async (_, body, status) => {
   expect(await send(body)).toMatchObject({ status, body: { status } });
 });
