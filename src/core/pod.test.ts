@@ -118,6 +118,18 @@ it.each<[string, string, PodSketch, Partial<Interruption>]>([
     { hasSurvivors: true, stopsOnLoss: false, reason: "finished", elapsedMs: 600_000 },
   ],
   ["restart", "the restart is gated", pod(gated, always), {}],
+  [
+    "restart",
+    "the restart is gated beside a broken unlisted container",
+    pod(gated, { ...always, ...only("app"), containers: { logs: badImage } }),
+    {},
+  ],
+  [
+    "wait",
+    "the restart is gated beside a broken container that needs the token",
+    pod(gated, { ...always, containers: { other: badImage } }),
+    {},
+  ],
   ["restart", "the application has not started yet", pod(waiting(), { init: { download: running } }), {}],
   ["restart", "a crash loop has cooled down", pod(crashing, always), { reason: "forced", elapsedMs: 30_000 }],
   [

@@ -158,8 +158,11 @@ export const classifyPod = (pod: PodFacts): PodLifecycle => {
 
   // The kubelet does not retry the containers behind a gated init container, so their status may be out of date.
   if (all.some(({ gated, role }) => gated && role !== "application")) return { ...facts, state: "Gated" };
-  // A broken helper container matters only while the application is not running.
-  const required = all.filter((each) => (isRunning ? each.fenced : each.role !== "agent"));
+  // A broken helper container does not matter if the application runs, or lacks only the lease to start.
+  const isGated = application.some(({ gated }) => gated);
+  const required = all.filter((each) =>
+    isRunning || (isGated && !each.runsOnce) ? each.fenced : each.role !== "agent",
+  );
   const cause = findCause(required, "obstacle");
   if (cause !== undefined) return { ...facts, state: "Stuck", cause };
   if (all.some(({ gated }) => gated)) return { ...facts, state: "Gated" };
