@@ -229,22 +229,29 @@ describe("failed renewals", () => {
     expect(bench.holding.lost.aborted).toBe(false);
   });
 
-  it("keeps retrying through 503 responses and refused connections", async () => {
-    const bench = await held((coordinator, clock) => {
-      coordinator.answers.renew = () => {
-        if (clock.mono() > 13_000) return renewalReply();
-        return coordinator.count("renew") % 2 === 1
-          ? problemReply("store_unavailable", { retryAfterMs: 60_000 })
-          : { silent: "connection refused" };
-      };
-    });
-    await bench.clock.advance(13_400);
-    expect(state(bench)).toBe("uncertain");
-    await bench.clock.advance(99);
-    expect(bench.coordinator.count("renew")).toBeGreaterThan(5);
-    await bench.clock.advance(60_000);
-    expect(bench.states.at(-1)).toBe(bench.holding.lost.aborted ? "lost" : "held");
-  });
+  // The local deadline is at 13.5 s, and retries are at most 1.5 s apart.
+  it.each([
+    [11_500, "held", undefined],
+    [13_500, "lost", "deadline"],
+  ])(
+    "retries through %i ms of 503 responses and refused connections, and ends %s",
+    async (outageMs, last, reason) => {
+      const bench = await held((coordinator, clock) => {
+        coordinator.answers.renew = () => {
+          if (clock.mono() > outageMs) return renewalReply();
+          return coordinator.count("renew") % 2 === 1
+            ? problemReply("store_unavailable", { retryAfterMs: 60_000 })
+            : { silent: "connection refused" };
+        };
+      });
+      await bench.clock.advance(outageMs - 1);
+      expect(state(bench)).toBe("uncertain");
+      expect(bench.coordinator.count("renew")).toBeGreaterThan(5);
+      await bench.clock.advance(60_000);
+      expect(bench.states).toEqual(["held", "uncertain", last]);
+      expect(reasonOf(bench.holding.lost)).toBe(reason);
+    },
+  );
 
   it("stays uncertain after an authentication error, because the bearer token may be rotated", async () => {
     const bench = await held((coordinator, clock) => {

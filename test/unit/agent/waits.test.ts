@@ -137,22 +137,33 @@ describe("waiting for a lease", { timeout }, () => {
     expect(await gate(other)).toMatchObject({ code: 1 });
   });
 
-  it("wait-timeout: blocks startup during acquisition and the gate exits afterwards", async () => {
+  it("wait-timeout: blocks startup until a grant within the timeout opens the gate", async () => {
     const late = Promise.withResolvers<void>();
     coordinator.on["acquire"] = async ({ body }) => {
       if (body["waitMs"] === 0) return busy();
       await late.promise;
       return granted("42");
     };
-    const run = await agent({ FENCELINE_WAIT_TIMEOUT: "1" });
+    const run = await agent({ FENCELINE_WAIT_TIMEOUT: "600" });
     const start = startOf(run);
     const waiting = gate(run);
     await expect.poll(() => coordinator.count("acquire"), { timeout: 5000 }).toBe(2);
     expect(start.status).toBeUndefined();
-    coordinator.on["acquire"] = busy;
     late.resolve();
-    const { code } = await waiting;
-    expect([0, 3, 6]).toContain(code);
+    expect(await waiting).toEqual({ code: 0, words: "" });
+    await expect.poll(() => start.status).toBe(200);
+    expect(await run.file("orders/token")).toBe("42");
+  });
+
+  it("wait-timeout: the gate exits 3 if the resource stays busy", async () => {
+    coordinator.on["acquire"] = busy;
+    const run = await agent({ FENCELINE_WAIT_TIMEOUT: "1" });
+    expect(await gate(run)).toEqual({
+      code: 3,
+      words: "fenceline: shop/orders: busy: busy, says the test\n",
+    });
+    expect(await run.probe("/livez")).toBe(503);
+    expect(await run.file("orders/token")).toBeUndefined();
   });
 
   it("Start: lets the application start before the grant", async () => {
