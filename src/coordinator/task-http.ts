@@ -8,6 +8,7 @@ import { readLimits } from "../api/fenced-task.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import * as api from "../api/task-http.ts";
+import { holderId } from "../core/lease.ts";
 import { collectEvidence, interruptedExit, resolveInterruptedExit } from "../core/task-retry.ts";
 import { hasEnded, isWorking, type Task } from "../core/task.ts";
 import type { Token } from "../core/token.ts";
@@ -15,6 +16,7 @@ import { fencedTaskKind } from "../kube/kinds.ts";
 import { keyOf } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
+import type { Logger } from "../runtime/logger.ts";
 import { loadTask } from "../task-store/backup.ts";
 import type { TaskAnswer, Tasks } from "../task-store/tasks.ts";
 import { type Auth, authenticateRequest } from "./auth.ts";
@@ -24,6 +26,7 @@ import type { TaskResources } from "./task-resource.ts";
 export interface TaskApiDeps {
   auth: Auth;
   client: Pick<KubeClient, "get">;
+  log: Logger;
   tasks: Tasks;
   resources: TaskResources;
   /** Watched namespaces, or undefined for all. */
@@ -97,11 +100,31 @@ export const refuseTasks = (app: HttpsApp): void => {
   for (const route of [path, `${path}/:verb`]) app.all(route, refuse);
 };
 
+const senderFields = api.beginRequest.pick({ attempt: true, token: true }).strip();
+
 export const addTaskRoutes = (
   app: HttpsApp,
-  { auth, client, tasks, resources, namespaces }: TaskApiDeps,
+  { auth, client, log, tasks, resources, namespaces }: TaskApiDeps,
 ): void => {
   const path = api.taskPath(":namespace", ":name");
+
+  const targets = new WeakMap<FastifyRequest, { task: string; resource: string; identity: string }>();
+
+  /** Route options that log each rejected request of an authenticated caller for an existing task. */
+  const logRejections = (operation: string) => ({
+    onError: async (request: FastifyRequest, _reply: unknown, error: Error): Promise<void> => {
+      const target = targets.get(request);
+      if (target === undefined || !(error instanceof ProblemError)) return;
+      const { task, resource, identity } = target;
+      const sender = senderFields.safeParse(request.body).data;
+      const holder = sender && holderId(identity, sender.attempt);
+      const { code, detail } = error.problem;
+      log.info(
+        { operation, task, resource, holder, token: sender?.token, traceId: request.id, code, detail },
+        "request rejected",
+      );
+    },
+  });
 
   /** Authorizes `verb` on the task's FencedResource. */
   const authorizeRequest = async (request: FastifyRequest, verb: Verb | "get") => {
@@ -113,6 +136,7 @@ export const addTaskRoutes = (
     if (found?.outcome !== "found") throw new ProblemError(unknownTask(key));
     const { spec, status } = found.object;
     const resource = { namespace: ref.namespace, name: spec.resource };
+    targets.set(request, { task: key, resource: keyOf(resource), identity: who.identity });
     const refused = await auth.authorize(who, verb, resource);
     if (refused !== undefined) throw new ProblemError(refused);
     const answer = (task: Task): api.TaskStateResponse => ({
@@ -131,7 +155,7 @@ export const addTaskRoutes = (
     return answer(stored);
   });
 
-  app.post(`${path}/begin`, async (request) => {
+  app.post(`${path}/begin`, logRejections("begin"), async (request) => {
     const { who, ref, key, spec, status, stored, resource } = await authorizeRequest(request, "acquire");
     const { attempt, token, id: job, working } = parseRequestBody(api.beginRequest, request);
     const id = job ?? attempt;
@@ -181,7 +205,8 @@ export const addTaskRoutes = (
     return { id, ...checkpointOf(task) };
   });
 
-  app.post(`${path}/checkpoint`, { bodyLimit: maxCheckpointBodyBytes }, async (request) => {
+  const checkpointOptions = { ...logRejections("checkpoint"), bodyLimit: maxCheckpointBodyBytes };
+  app.post(`${path}/checkpoint`, checkpointOptions, async (request) => {
     const { who, ref, key, resource } = await authorizeRequest(request, "acquire");
     const { attempt, token, sequence, value } = parseRequestBody(api.checkpointRequest, request);
     const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token);
@@ -197,7 +222,7 @@ export const addTaskRoutes = (
     return { sequence };
   });
 
-  app.post(`${path}/end`, async (request) => {
+  app.post(`${path}/end`, logRejections("end"), async (request) => {
     const { who, ref, key, spec, stored, resource, answer } = await authorizeRequest(request, "acquire");
     const { attempt, token, outcome, reason } = parseRequestBody(api.endRequest, request);
     const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token, {
@@ -225,7 +250,7 @@ export const addTaskRoutes = (
     return answer(requireAccepted(key, ended, (task) => taskEndedError(key, task), token));
   });
 
-  app.post(`${path}/decide`, async (request) => {
+  app.post(`${path}/decide`, logRejections("decide"), async (request) => {
     const { who, ref, key, answer } = await authorizeRequest(request, "reconcile");
     const { reason, ...choice } = parseRequestBody(api.decideRequest, request);
     const decision = { by: who.user.username, reason };

@@ -213,7 +213,14 @@ const addApi = (
   });
   addPodRoute(api, { auth, client });
   if (config.tasks)
-    addTaskRoutes(api, { auth, client, tasks, resources: taskResources, namespaces: config.watchNamespaces });
+    addTaskRoutes(api, {
+      auth,
+      client,
+      log,
+      tasks,
+      resources: taskResources,
+      namespaces: config.watchNamespaces,
+    });
   else refuseTasks(api);
   if (config.injection !== undefined)
     addInjection(api, {

@@ -91,6 +91,7 @@ export const makeTaskReplica = (
   const tasks = tasksFor({ transport, clock });
   const routes = makeRoutes({
     client: makeKubeClient(transport),
+    log: reading.log,
     tasks,
     resources: { ...makeTaskResources(reading), activity },
   });
