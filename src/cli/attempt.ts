@@ -168,6 +168,12 @@ export const beginAttempt = async (deps: AttemptDeps): Promise<CommandAttempt | 
       const ask = () =>
         tasks.end(task, { ...attemptRef, ...end }, lost.aborted ? releaseMs : acquireResponseMs);
       const ended = await retryWhileHeld(ask);
+      if (ended.kind !== "ok" && classifyReply(ended) === "unreachable") {
+        say(
+          `cannot confirm that the task recorded the outcome: ${describeReply(ended)}: see fenceline tasks show ${task}`,
+        );
+        return exitCode(how === "lost" || lost.aborted ? "lost" : "unreachable", true);
+      }
       if (how === "lost") {
         say("the task did not accept this outcome");
         return exitCode("lost", true);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startDev, type TestServer } from "../../../src/dev/testing.ts";
-import { ok, type Received, startCoordinator } from "./coordinator.ts";
+import { ok, type Received, refusal, startCoordinator } from "./coordinator.ts";
 import { killAllRuns, fenceline, type Run } from "./fenceline.ts";
 import { cli, type CliOutput } from "./in-process.ts";
 
@@ -199,6 +199,22 @@ it("coalesces checkpoints, then reports the outcome, then releases the lease", {
   const written = coordinator.calls.filter(({ verb }) => verb === "checkpoint");
   expect(written.length).toBeLessThan(10);
   expect(written.map(({ body }) => body["sequence"])).toEqual(written.map((_, at) => at + 8));
+});
+
+it("reports no rejection if the coordinator is unreachable after a loss", { timeout }, async () => {
+  await using coordinator = await startCoordinator();
+  coordinator.on[""] = () => ok({ resource: "shop/orders", state: "Pending", reason: "Created" });
+  coordinator.on["begin"] = () => ok({ id: "x" });
+  coordinator.on["end"] = () => ({ status: 502, body: {} });
+  const { server, caFile, tokenFile } = coordinator;
+  const access = ["--server", server, "--ca-file", caFile, "--token-file", tokenFile];
+  const command = ["sh", "-c", "echo ready; exec sleep 60"];
+  const run = fenceline(["exec", "--task", "shop/import", ...access, "--", ...command]);
+  await run.waitForOutput("ready");
+  coordinator.on["renew"] = () => refusal("lost");
+  expect(await run.ended).toBe(122);
+  expect(run.stderr()).toContain("cannot confirm that the task recorded the outcome");
+  expect(run.stderr()).not.toContain("did not accept");
 });
 
 describe("tasks", { timeout }, () => {
