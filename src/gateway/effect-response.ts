@@ -21,6 +21,8 @@ interface EffectResult {
   admitted: AdmittedRequest;
   route: RouteSettings;
   run: Run;
+  /** Without a key, a retry is a new effect and would repeat the operation. */
+  hasKey: boolean;
   outcome: EffectOutcome;
   sent: Sent | undefined;
 }
@@ -53,18 +55,20 @@ const describeCause = (sent: Sent | undefined, kept: StoredResponse | undefined)
 
 const unknownError = (
   reply: FastifyReply,
-  { admitted, route, run, sent }: EffectResult,
+  { admitted, route, run, hasKey, sent }: EffectResult,
   key: string,
   stored?: StoredResponse,
 ) => {
   void reply.header("fenceline-effect", "unknown");
   const kept = sent?.received?.kept ?? stored;
   const isFinal =
+    !hasKey ||
     sent === undefined ||
     run.honouredForMs === 0 ||
     sent.end === "rejected" ||
     (sent.isResend && kept !== undefined && isStoredFailure(route, kept));
-  const retry = !isFinal || admitted.profile.probe !== undefined ? "retry with the same key, or " : "";
+  const retry =
+    !isFinal || (hasKey && admitted.profile.probe !== undefined) ? "retry with the same key, or " : "";
   const seconds = /^\d{1,6}$/.exec(kept?.headers["retry-after"] ?? "")?.[0] ?? "1";
   return effectError(
     run,

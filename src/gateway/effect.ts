@@ -60,12 +60,13 @@ const hasFailedAgain = (route: RouteSettings, { sends, answer }: Effect<Answer>)
   return kept !== undefined && sends.at(-1)?.from === "unknown" && isStoredFailure(route, kept);
 };
 
+/** Undefined if the request has no key and needs none. */
 const resolveEffectId = async (
-  { ledger, random }: EffectDeps,
+  { ledger }: EffectDeps,
   { admitted, route, fields }: WriteRequest,
   raw: IncomingMessage,
   name: string,
-): Promise<string> => {
+): Promise<string | undefined> => {
   const { resource, profile, spec } = admitted;
   const { keyFrom = [], idempotency = spec.idempotency } = route;
   const given = headerKey(raw, "idempotency-key") ?? headerKey(raw, profile.keyHeader);
@@ -75,8 +76,8 @@ const resolveEffectId = async (
     if ((await ledger.read({ resource, name, id: given })) !== undefined) return given;
   }
   const derived = keyFrom.length === 0 ? undefined : derivedKey(keyFrom, fields);
-  if (derived === undefined && idempotency === "Required") throw missingKey(keyFrom, given);
-  return derived ?? given ?? random.uuid();
+  if (derived === undefined && idempotency === "Required") throw missingKey(keyFrom, fields, given);
+  return derived ?? given;
 };
 
 const buildRun = async (
@@ -84,14 +85,16 @@ const buildRun = async (
   write: WriteRequest,
   raw: IncomingMessage,
   signal: AbortSignal,
-): Promise<Run> => {
+): Promise<Run & { hasKey: boolean }> => {
   const { admitted, route, body } = write;
   const { resource, spec, profile, target } = admitted;
   const { token, name, again, waitMs, fields } = readEffect(raw, target.path);
+  const id = await resolveEffectId(deps, write, raw, name);
   return {
     resource,
     name,
-    id: await resolveEffectId(deps, write, raw, name),
+    id: id ?? deps.random.uuid(),
+    hasKey: id !== undefined,
     token,
     again,
     salt: spec.keySalt,
@@ -196,7 +199,8 @@ export const makeEffects = (deps: EffectDeps, probes: Pick<Probes, "follow">): E
           );
         throw toLedgerProblem(first.error, gone);
       }
-      if ("outcome" in first) return respondToEffect(reply, { admitted, route, sent, ...first }, log);
+      if ("outcome" in first)
+        return respondToEffect(reply, { admitted, route, sent, hasKey: run.hasKey, ...first }, log);
       void settled.then((result) => {
         const isRecorded = "outcome" in result && result.outcome.outcome === "sent";
         if (isRecorded && sent?.received !== undefined) return first.body.end(sent.received.rest);

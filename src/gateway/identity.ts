@@ -31,6 +31,13 @@ export const headerKey = (request: IncomingMessage, header: string): string | un
 const isKeyPart = (value: unknown): boolean =>
   typeof value === "string" ? value.trim() !== "" && !missingValue.test(value) : Number.isSafeInteger(value);
 
+/** Omits the value, which may be personal data. */
+const describeInvalidPart = (value: unknown): string => {
+  if (value === undefined) return "is missing";
+  if (typeof value !== "string") return "is not a single string or an integer below 2^53";
+  return value.trim() === "" ? "is blank" : "is a placeholder for a missing value";
+};
+
 /** The key formed from request fields; undefined if one is missing. */
 export const derivedKey = (names: readonly string[], fields: Fields): string | undefined => {
   const values = names.map((name) => fields(name));
@@ -44,13 +51,20 @@ export const derivedKey = (names: readonly string[], fields: Fields): string | u
 /** Keys that Stripe's Node SDK and Stainless SDKs generate for each call. A new holder would generate another one. */
 export const isGeneratedKey = (key: string): boolean => /^(?:stripe|stainless)-\w+-retry-/.test(key);
 
-export const missingKey = (keyFrom: readonly string[], given: string | undefined): ProblemError => {
+export const missingKey = (
+  keyFrom: readonly string[],
+  fields: Fields,
+  given: string | undefined,
+): ProblemError => {
   const stable = "a value that is the same in every attempt, such as an order ID";
   const cause =
     given === undefined ? "the request has no idempotency key" : "the SDK generated a random idempotency key";
+  const faults = keyFrom
+    .filter((name) => !isKeyPart(fields(name)))
+    .map((name) => `${name} ${describeInvalidPart(fields(name))}`);
   const detail =
     keyFrom.length > 0
-      ? `this route derives its key from ${keyFrom.join(", ")}: set each to ${stable} (a string or an integer)`
+      ? `this route derives its key from ${keyFrom.join(", ")}, but ${faults.join(" and ")}: send ${stable}`
       : `${cause}: set Idempotency-Key to ${stable}`;
   return new ProblemError(problem("idempotency_key_missing", detail));
 };

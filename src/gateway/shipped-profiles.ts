@@ -39,7 +39,8 @@ const stripe = (...routes: ProfileRoute[]): UpstreamProfile => ({
   scope: [
     { name: "account", header: "Stripe-Account" },
     { name: "account", header: "Stripe-Context" },
-    { name: "mode", header: "Authorization", pattern: "(?<=\\b[rs]k_)(test|live)(?=_)" },
+    // Every other key counts as live, so that rotating to another type of key creates no second effect.
+    { name: "mode", header: "Authorization", pattern: "(?<=\\b[rs]k_(?:org_)?)test(?=_)" },
   ],
   routes: [
     ...post(

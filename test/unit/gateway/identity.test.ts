@@ -55,6 +55,33 @@ test("each account and mode has its own effect, which survives rotating the API 
   expect(new Set(keys()).size).toBe(6);
 });
 
+test("rotating to a Stripe organization key creates no second effect", async () => {
+  const { post } = await startScripted("stripe");
+  const pay = (key: string) => post(charges, { "stripe-context": "acct_1", authorization: `Bearer ${key}` });
+  for (const mode of ["test", "live"])
+    expect([await pay(`sk_${mode}_a`), await pay(`sk_org_${mode}_b`)]).toMatchObject([sent, replayed]);
+  expect(await pay("sk_org_c")).toMatchObject(replayed);
+});
+
+test("an unknown outcome invites a retry only if the request has a key", async () => {
+  const { post } = await startScripted({ honouredSeconds: 60, idempotency: "Optional" }, ["lost", "lost"]);
+  expect([await post("/a"), await post("/a", { "idempotency-key": "" })]).toMatchObject([
+    { code: "effect_unknown", headers: { "x-should-retry": "true" } },
+    { code: "effect_unknown", headers: { "x-should-retry": "false" } },
+  ]);
+});
+
+test("the keyFrom error names the invalid field", async () => {
+  const { post } = await startScripted({ keyFrom: ["order", "part"] });
+  for (const [part, fault] of [
+    [undefined, "missing"],
+    [" ", "blank"],
+    ["None", "a placeholder"],
+    [1.5, "not a single string"],
+  ])
+    expect((await post("/a", {}, { order: 7, part })).body.toString()).toContain(`but part is ${fault}`);
+});
+
 test("the PayPal merchant comes from the claims of the assertion", async () => {
   const { post } = await startScripted("paypal");
   expect(await post("/a", { "paypal-auth-assertion": "e30.e30." })).toMatchObject({
