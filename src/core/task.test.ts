@@ -354,10 +354,10 @@ describe("success reported by an attempt whose lease expired", () => {
   ])(
     "is rejected after an operator %s and retried the task, without affecting later attempts",
     (_name, ...messages) => {
-      const anew = [...messages, retry].reduce(taken, moved);
-      const last = Number(anew.generation);
-      expect(stepTask(anew, ended(last, "Succeeded", sentBy(last)), now).outcome).toBe("stale");
-      const next = [begun(9), ended(9, "Moved")].reduce(taken, anew);
+      const restarted = [...messages, retry].reduce(taken, moved);
+      const last = Number(restarted.generation);
+      expect(stepTask(restarted, ended(last, "Succeeded", sentBy(last)), now).outcome).toBe("stale");
+      const next = [begun(9), ended(9, "Moved")].reduce(taken, restarted);
       expect(stepTask(next, ended(9, "Succeeded", sentBy(9)), now)).toMatchObject({
         task: { state: "Succeeded" },
       });

@@ -75,4 +75,6 @@ const fixtures: Record<BoundaryType, () => Promise<DurableBoundaryFixture>> = {
   },
 };
 
-describe.each(boundaryTypes)("%s", (type) => durableBoundaryContract(fixtures[type]));
+describe.each(boundaryTypes)("%s", (type) => {
+  durableBoundaryContract(fixtures[type]);
+});

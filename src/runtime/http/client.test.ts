@@ -88,7 +88,7 @@ describe("the JSON client", () => {
   it("replaces idle connections on request", async () => {
     const { port, sockets } = await serve((_request, response) => response.writeHead(204).end());
     const client = clientOf(port);
-    for (const anew of [false, false, true, false]) await client.send({ ...get, newConnection: anew });
+    for (const newConnection of [false, false, true, false]) await client.send({ ...get, newConnection });
     expect(sockets.size).toBe(2);
   });
 
