@@ -14,7 +14,7 @@ const toStderr = (line: string): void => {
   }
 };
 
-/** Writes the same format as logger.ts without pino, to keep the agent small. */
+/** Writes the same format as logger.ts without a logging library, to keep the agent small. */
 export const makeLineLogger = (options: {
   level: LogLevel;
   clock: Pick<Clock, "wall">;
