@@ -338,6 +338,11 @@ const ownJobPolicy = (ours: string): Policy => ({
       message: `Fenceline creates only Jobs that belong to a FencedTask, and changes only Jobs with the label ${taskLabel}`,
       reason: "Forbidden",
     },
+    {
+      expression: `request.operation != 'UPDATE' || oldObject.metadata.?labels[?${cel(taskLabel)}].hasValue() && object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])`,
+      message: "Fenceline does not adopt existing Jobs",
+      reason: "Forbidden",
+    },
   ],
 });
 

@@ -184,6 +184,9 @@ test("the controller's account may change only the backup annotation, and delete
     expect(
       await expectRejection(asController("patch", "ft/import", "--type=merge", "-p", JSON.stringify(patch))),
     ).toContain("changes only the annotation");
+  expect(await expectRejection(asController("label", "job/other", "fenceline.dev/task=import"))).toContain(
+    "does not adopt existing Jobs",
+  );
   expect(await expectRejection(asController("delete", "job/other"))).toContain(
     "deletes only Jobs that belong to a FencedTask",
   );

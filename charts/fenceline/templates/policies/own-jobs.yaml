@@ -31,6 +31,9 @@ spec:
     - expression: object == null || object.metadata.?labels[?'fenceline.dev/task'].hasValue() && (oldObject != null || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == 'FencedTask'))
       message: Fenceline creates only Jobs that belong to a FencedTask, and changes only Jobs with the label fenceline.dev/task
       reason: Forbidden
+    - expression: request.operation != 'UPDATE' || oldObject.metadata.?labels[?'fenceline.dev/task'].hasValue() && object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])
+      message: Fenceline does not adopt existing Jobs
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
