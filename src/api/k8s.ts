@@ -86,6 +86,7 @@ export const podSchema = z.object({
     restartPolicy: z.string().optional(),
     initContainers: z.array(containerNameSchema).optional(),
     containers: z.array(containerNameSchema),
+    volumes: z.array(z.object({ name: z.string() })).optional(),
   }),
   status: z
     .object({

@@ -3,6 +3,7 @@
  * in order under its token and saves a checkpoint after each.
  */
 import { agentContainer, gateContainer, lostExitCode } from "../../src/api/agent-config.ts";
+import { startGateVolume } from "../../src/core/pod-roles.ts";
 import { injectLabel, podAnnotations } from "../../src/api/injection.ts";
 import type { JobObject } from "../../src/api/k8s.ts";
 import { jobNameLabel, taskLabel } from "../../src/api/names.ts";
@@ -83,6 +84,7 @@ const running = (name: string) => ({ name, started: true, state: { running: {} }
 const waiting = (name: string, reason: string) => ({ name, state: { waiting: { reason } } });
 
 const podSpec = {
+  volumes: [{ name: startGateVolume }],
   restartPolicy: "Never",
   initContainers: [
     { name: agentContainer, restartPolicy: "Always" },

@@ -10,7 +10,7 @@ import type { PodObject } from "../../api/k8s.ts";
 import { forced, leaseFormat, released, renewal, validTokenRange } from "../../core/lease.ts";
 import { classifyPod, describePod, type PodLifecycle } from "../../core/pod.ts";
 import { mustYield } from "../../core/pod-lease.ts";
-import { agentContainer, splitNames } from "../../core/pod-roles.ts";
+import { agentContainer, splitNames, startGateVolume } from "../../core/pod-roles.ts";
 import { elapsed, type MonoTime } from "../../core/time.ts";
 import type { Token } from "../../core/token.ts";
 import { podKind } from "../../kube/kinds.ts";
@@ -51,6 +51,11 @@ interface PodTimers {
 
 const listResources = ({ metadata: { namespace = "", annotations } }: PodObject): ResourceName[] =>
   [...new Set(splitNames(annotations?.[podAnnotations.resources]))].map((name) => ({ namespace, name }));
+
+/** A pod injected by an older version has no start gate, so after a force release it could start without the lease. */
+const canYield = ({ metadata, spec }: PodObject): boolean =>
+  metadata.annotations?.[podAnnotations.wait] === "Start" ||
+  spec.volumes?.some(({ name }) => name === startGateVolume) === true;
 
 /** The token under which `pod` holds `lease`, if it does. */
 const findToken = (pod: PodObject, lease: FencedLease | undefined): Token | undefined => {
@@ -100,6 +105,7 @@ export const watchHolderPods = async (deps: HolderPodsDeps, signal: AbortSignal)
   };
 
   const yieldStuck = async (pod: PodObject, lifecycle: PodLifecycle, timers: PodTimers): Promise<boolean> => {
+    if (!canYield(pod)) return true;
     const now = clock.mono();
     if (lifecycle.state !== "Stuck")
       return timers.lastStuckAt === undefined || elapsed(timers.lastStuckAt, now) >= recoveryMs;

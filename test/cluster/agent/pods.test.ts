@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { imageRepository } from "../../../src/api/injection.ts";
 import { audience } from "../../../src/api/names.ts";
+import { startGateVolume } from "../../../src/core/pod-roles.ts";
 import { inject } from "../../../src/webhook/inject.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
@@ -30,14 +31,28 @@ afterAll(async () => {
 });
 
 /** Creates an injected pod, which no kubelet runs, and returns a caller with its bearer token. */
-const createPodCaller = async (resource: string, name: string, spec: object = {}): Promise<Caller> => {
+const createPodCaller = async (
+  resource: string,
+  name: string,
+  spec: object = {},
+  { annotations = {}, hasGate = true } = {},
+): Promise<Caller> => {
   const [namespace = ""] = resource.split("/");
   await workerToken(cluster, namespace, "worker");
-  const bare = optedIn({}, { serviceAccountName: "worker", terminationGracePeriodSeconds: 0, ...spec });
+  const bare = optedIn(annotations, {
+    serviceAccountName: "worker",
+    terminationGracePeriodSeconds: 0,
+    ...spec,
+  });
   const pod = { ...bare, metadata: { ...bare.metadata, name, namespace } };
   const injected = inject(pod, { ...settings, image: `${imageRepository}:1` });
   if (injected.outcome !== "patch") throw new Error(`not injected: ${injected.outcome}`);
-  await cluster.apply(patched(pod, injected.patch));
+  const manifest = JSON.stringify(patched(pod, injected.patch));
+  await cluster.apply(
+    JSON.parse(manifest, (_key, value) =>
+      !hasGate && Array.isArray(value) ? value.filter((entry) => entry.name !== startGateVolume) : value,
+    ),
+  );
   const bearer = await cluster.kubectl([
     "create",
     "token",
@@ -112,6 +127,23 @@ it("keeps the lease while a sidecar drains, and reports that state only to the p
 });
 
 describe("release by the controller", () => {
+  it("force-releases a stuck pod only if a start gate keeps it from starting later", async () => {
+    const holdWhileStuck = async (hasGate: boolean, seconds: number) => {
+      const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
+      const annotations = { "fenceline.dev/yield-after": String(seconds) };
+      const pod = await createPodCaller(resource, "stuck", {}, { annotations, hasGate });
+      await pod.renew(resource, heldBy(await pod.acquire(resource)));
+      await pod.close();
+      const state = { waiting: { reason: "ImagePullBackOff" } };
+      await report(resource, "stuck", { containerStatuses: [{ ...ended("app", 0), state }] });
+      return async () => Boolean((await fetchLease(cluster, resource)).spec.holderIdentity);
+    };
+    const olderPodHolds = await holdWhileStuck(false, 1);
+    const gatedPodHolds = await holdWhileStuck(true, 3);
+    await expect.poll(gatedPodHolds, { timeout: 30_000 }).toBe(false);
+    expect(await olderPodHolds()).toBe(true);
+  });
+
   it("releases the lease and grants the next waiter when the application containers have exited", async () => {
     const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
     const first = await createPodCaller(resource, "first");
