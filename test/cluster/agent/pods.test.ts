@@ -130,7 +130,7 @@ describe("release by the controller", () => {
   it("force-releases a stuck pod only if a start gate keeps it from starting later", async () => {
     const holdWhileStuck = async (hasGate: boolean, seconds: number) => {
       const resource = await readyResource(cluster, { lease: { durationSeconds: 600 } });
-      const annotations = { "fenceline.dev/yield-after": String(seconds) };
+      const annotations = { "yield-after": String(seconds) };
       const pod = await createPodCaller(resource, "stuck", {}, { annotations, hasGate });
       await pod.renew(resource, heldBy(await pod.acquire(resource)));
       await pod.close();
