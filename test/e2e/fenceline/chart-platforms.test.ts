@@ -21,6 +21,8 @@ test("kubectl drain requires --delete-emptydir-data, and the evicted pod release
   const shop = await openShop({ durationSeconds: 3600, renewIntervalSeconds: 5 });
   await shop.job("drained", { spec: { nodeName: "node2" } });
   expect(await shop.writes("drained")).toBe("1");
+  // The kubelet can report the phase after the first write.
+  await expect.poll(() => shop.phase("drained"), { timeout: 60_000 }).toBe("Running");
   const drain = ["drain", "node2", "--pod-selector=job-name=drained", "--timeout=60s"];
   try {
     await expect(lab.kubectl(drain)).rejects.toThrow(
