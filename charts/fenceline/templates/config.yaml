@@ -39,7 +39,7 @@ data:
       image: {{ include "fenceline.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       server: https://{{ include "fenceline.host" . }}:8443
-      {{- if .Values.gateway.enabled }}
+      {{- if (.Values.gateway).enabled }}
       gateway: https://{{ include "fenceline.gateway.host" . }}:8443
       {{- end }}
       cpu: {{ .Values.agent.cpu | quote }}
