@@ -207,7 +207,9 @@ describe("coordinator crash", () => {
 });
 
 describe("two replicas", () => {
-  it("grants at most one concurrent request per round, with strictly increasing tokens", async () => {
+  it("grants at most one concurrent request per round, with strictly increasing tokens", {
+    timeout: 900_000,
+  }, async () => {
     const resource = await readyResource(cluster);
     const rivals = [await call(a, resource, "alice"), await call(b, resource, "bob")];
     const rounds = process.env["FENCELINE_LONG"] === "1" ? 1_000 : 20;

@@ -216,7 +216,10 @@ describe("rejected on update", () => {
 
 describe("preserves extreme values", () => {
   test.each(["9007199254740993", "9223372036854775807"])("the floor %s", async (floor) => {
-    await create({ tokens: { floor } });
+    await kubectlWith(cluster, ["create", "-f", "-"], {
+      ...resource(ns, name, { tokens: { floor } }),
+      metadata: { namespace: ns, name, annotations: { "fenceline.dev/confirm-floor": floor } },
+    });
     expect((await read()).spec.tokens.floor).toBe(floor);
     expect(await cluster.kubectl(["get", "fr", name, "-n", ns, "-o", "yaml"])).toContain(`floor: "${floor}"`);
   });
