@@ -449,3 +449,16 @@ test.each([
   const task = { state, attempts: [over("LeaseLost", "Moved")] };
   expect(planTask(makeView({ task, jobs: [job("import-1")], pods: [gated] })).kind).toBe(kind);
 });
+
+test("a task leaves Leased if its application exited before it was seen running, but not if the gate failed", () => {
+  const plan = (exits: PodOf) =>
+    planTask(
+      makeView({
+        task: { state: "Leased", attempts: [holding] },
+        jobs: [job("import-1")],
+        pods: [pod(exits)],
+      }),
+    );
+  expect(formatPlan(plan({ gate: 0, exit: 0 }))).toBe("working under 5");
+  expect(formatPlan(plan({ gate: 1 }))).toBe("wait");
+});

@@ -237,7 +237,8 @@ const planHolding = (view: TaskView, { attempt, job, pod, work }: OpenAttempt, t
   if (end?.outcome === "Failed" && end.reason === late) return halt(end);
   if (end !== undefined)
     return { kind: "end", attempt, end: { ...end, reason: findStartFailure(pod) ?? end.reason } };
-  if (task.state === "Leased" && work.kind === "working" && work.started) return { kind: "working", token };
+  if (task.state === "Leased" && pod !== undefined && classifyPod(pod).started)
+    return { kind: "working", token };
   const quiet =
     work.kind === "gone" || isLeaseless(work, leaseState)
       ? Math.max(0, finalReportGraceMs - since.leaseState)
