@@ -175,7 +175,7 @@ const explanations: Readonly<Record<PodState, string>> = {
   Finished: "the application has exited",
   Draining: "the application has exited and its sidecars are shutting down",
   Stuck: "the application cannot run",
-  Gated: "a container is held back until the lease is acquired",
+  Gated: "a container starts at the kubelet's next retry if the pod holds the lease",
   Running: "the application is running",
   Waiting: "the agent has not let the application start yet",
   Starting: "the application is not running yet",

@@ -244,7 +244,10 @@ export const checkWebhook = (
 ): CheckFinding[] => {
   if (configuration === undefined)
     return [
-      error(`the webhook ${webhookName} is not installed: pods labeled for injection are rejected`, restore),
+      error(
+        `the webhook ${webhookName} is not installed: labeled pods are rejected, or run without a lease if the admission policies are missing too`,
+        restore,
+      ),
     ];
   if (!coversLabeledPods(configuration, namespace))
     return [

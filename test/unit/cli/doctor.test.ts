@@ -73,7 +73,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
     "no webhook",
     () => remove("MutatingWebhookConfiguration", "inject.fenceline.dev"),
     "FL008",
-    "the webhook inject.fenceline.dev is not installed",
+    "the webhook inject.fenceline.dev is not installed: labeled pods are rejected, or run without a lease",
     "kubectl apply --server-side --force-conflicts -f deploy/install.yaml",
   ],
   [
