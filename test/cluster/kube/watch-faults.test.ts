@@ -145,7 +145,7 @@ describe.concurrent("a stalled watch", () => {
     await vi.waitFor(() => expect(accepted()).toBe(true));
     const broken = through.proxy.wire.halfOpen("down");
     await churnLeases(server.client, namespace);
-    await vi.waitFor(() => expect(follower.interruptions[0]).toMatch(/silent/), {
+    await vi.waitFor(() => expect(follower.interruptions[0]).toMatch(/stalled past its timeout/), {
       timeout: 37_000,
       interval: 250,
     });

@@ -93,6 +93,7 @@ describe("PostgreSQL token store", { timeout: 150_000 }, () => {
     const last = "9223372036854775807";
     const guarded = await world.guarded({
       tokens: { store: "PostgreSQL", reserve: 64, floor: "9223372036854775806" },
+      annotations: { "fenceline.dev/confirm-floor": "9223372036854775806" },
     });
     const { resource, namespace } = guarded;
     const caller = await world.caller(namespace);

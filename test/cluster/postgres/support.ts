@@ -63,6 +63,7 @@ export interface PostgresSpec {
   /** Database URL for the issuer role. Defaults to a direct connection. */
   url?: string;
   tokens?: object;
+  annotations?: Record<string, string>;
 }
 
 export const buildFencedResource = (
@@ -76,7 +77,7 @@ export const buildFencedResource = (
   return {
     apiVersion: "fenceline.dev/v1alpha1",
     kind: "FencedResource",
-    metadata: { name, namespace },
+    metadata: { name, namespace, annotations: spec.annotations },
     spec: {
       lease: { durationSeconds },
       ...(tokens !== undefined && { tokens }),
