@@ -39,6 +39,7 @@ test("requires only a resource and preserves the Job template", async () => {
     resource: "orders",
     maxAttempts: 3,
     backoffSeconds: 10,
+    maxBackoffSeconds: 600,
     resume: "FromCheckpoint",
     suspend: false,
   });
