@@ -194,13 +194,13 @@ export const mutants: readonly Mutant[] = [
   rule(
     "keep_commit",
     "a commit is not rolled back when the boundary does not respond",
-    edit(advance, "lossReason } from", "lossReason, renewed, validCredit } from"),
+    edit(advance, "lossReason } from", "lossReason, renewed, validTokenRange } from"),
     edit(
       advance,
       'if (advanced.outcome === "unknown")\n      return',
       `if (advanced.outcome === "unknown") {
       const now = await readFresh(deps, resource);
-      const credit = now && validCredit(now.lease.view);
+      const credit = now && validTokenRange(now.lease.view);
       if (now?.lease.view.holder === me && credit !== undefined) {
         const undone = { ...credit, token: (credit.token - 1n) as Token };
         const back = renewed(now.lease.view, resource.durationSeconds, deps.clock.wall());

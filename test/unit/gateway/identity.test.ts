@@ -79,7 +79,7 @@ test("the keyFrom error names the invalid field", async () => {
     ["None", "a placeholder"],
     [1.5, "not a single string"],
   ])
-    expect((await post("/a", {}, { order: 7, part })).body.toString()).toContain(`but part is ${fault}`);
+    expect((await post("/a", {}, { order: 7, part })).body).toContain(`but part is ${fault}`);
 });
 
 test("the PayPal merchant comes from the claims of the assertion", async () => {
