@@ -112,13 +112,17 @@ describe.concurrent("a Job that holds its resource", () => {
   test("does not retry a rejected write or run the step that depends on it", async ({ expect }) => {
     const shop = await openShop();
     const report = { "fenceline.dev/on-loss": "Report" };
-    await shop.job("old", { env: { ON_REFUSAL: "stop" }, annotations: report });
+    await shop.job("old", { env: { ON_REFUSAL: "stop", PARK: "yes" }, annotations: report });
     expect(await shop.writes("old")).toBe("1");
-    await using frozen = await (await shop.handle("old")).freeze();
+    // A statement in flight could time out during the freeze and hide its rejection from the worker.
+    await expect.poll(() => shop.log("old", "worker"), slowly).toContain("parked");
+    const old = await shop.handle("old");
+    await using frozen = await old.freeze();
     await shop.job("new", { steps: 3 });
     await shop.completes("new");
     const { refused } = await shop.db.mark(shop.resource);
     await frozen.heal();
+    await old.kill("worker", "SIGUSR2");
     await expect
       .poll(() => shop.container("old", "worker"), slowly)
       .toMatchObject({

@@ -13,6 +13,19 @@ export const hierarchies = (): string[] => {
   ];
 };
 
+/** Lists a cgroup's descendants, skipping those that the kubelet removes during the walk. */
+const listDescendants = (directory: string): string[] => {
+  try {
+    const children = readdirSync(directory, { withFileTypes: true })
+      .filter((entry) => entry.isDirectory())
+      .map((entry) => path.join(directory, entry.name));
+    return [...children, ...children.flatMap(listDescendants)];
+  } catch (error) {
+    if (existsSync(directory)) throw error;
+    return [];
+  }
+};
+
 const removeTree = (folder: string): boolean => {
   if (!existsSync(folder)) return true;
   try {
@@ -63,10 +76,7 @@ export const setFrozen = async (cgroup: string, frozen: boolean): Promise<void> 
 export const thawAll = (cgroup: string): void => {
   const root = path.join(freezer(), cgroup);
   if (!existsSync(root)) return;
-  const below = readdirSync(root, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .map((entry) => path.join(entry.parentPath, entry.name));
-  for (const folder of [root, ...below])
+  for (const folder of [root, ...listDescendants(root)])
     for (const [file, thawed] of [
       ["freezer.state", "THAWED"],
       ["cgroup.freeze", "0"],
@@ -108,9 +118,8 @@ export const starve = (cgroup: string): (() => void) => {
 /** Finds a descendant cgroup whose name contains `part`, such as a pod UID. */
 export const findCgroup = (cgroup: string, part: string): string | undefined => {
   const root = freezer();
-  const folders = readdirSync(path.join(root, cgroup), { recursive: true, withFileTypes: true });
-  const found = folders.find((entry) => entry.isDirectory() && entry.name.includes(part));
-  return found && path.relative(root, path.join(found.parentPath, found.name));
+  const found = listDescendants(path.join(root, cgroup)).find((each) => path.basename(each).includes(part));
+  return found && path.relative(root, found);
 };
 
 /** Returns any PID in a cgroup or its descendants. */

@@ -1,5 +1,6 @@
 // A worker in a pod. Reads its token once and keeps using it until it has written STEPS rows. SIGINT makes it finish
 // early and exit 0.
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "pg";
@@ -70,6 +71,12 @@ for (let step = 1, done = 0; done < steps; step += 1) {
     await pool.query("insert into followed (pod, step) values ($1, $2)", [POD, step]).catch(() => {});
   } else if (code === "stale_fencing_token" && (ON_REFUSAL === "stop" || (stopped && state === "lost")))
     process.exit(5);
+  if (process.env.PARK && code === "ok") {
+    // Waits between two writes, so that a test can freeze the pod with no statement in flight.
+    const resumed = once(process, "SIGUSR2");
+    console.log("parked");
+    await resumed;
+  }
   await sleep(Number(PAUSE_MS));
 }
 process.exit(0);
