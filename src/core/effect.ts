@@ -153,6 +153,6 @@ export const endSend = <Answer>(
 export const decide = <Answer>(effect: Effect<Answer>, decision: Decision): Effect<Answer> | undefined =>
   effect.state === "unknown" ? { ...effect, state: decision.state, decision } : undefined;
 
-/** Whether the state comes from a reconciliation. The decision stays on record after a later send supersedes it. */
+/** Whether the state comes from a reconciliation. The decision remains stored after a later send supersedes it. */
 export const isDecided = ({ state, decision, sends }: Effect<unknown>): boolean =>
   decision?.state === state && (state !== "rejected" || sends.at(-1)?.end !== "rejected");
