@@ -14,6 +14,7 @@ import {
   wideOnly,
 } from "./crd.ts";
 import { boundarySpec } from "./boundary-spec.ts";
+import { keysRules, keysSpec } from "./keys-spec.ts";
 import { objectMetaSchema } from "./k8s.ts";
 import { guarantees } from "../core/resource.ts";
 import { conditionTypes, reconciliationCondition } from "./names.ts";
@@ -95,9 +96,13 @@ const spec = z
     lease: leaseSpec.default(defaults.lease),
     tokens: tokensSpec.default(defaults.tokens),
     boundary: boundarySpec.default(defaults.boundary),
+    keys: keysSpec.optional(),
   })
   .default(defaults)
-  .describe("Lease, token and boundary settings. All of them have defaults.");
+  .meta({
+    description: "Lease, token and boundary settings. All of them have defaults.",
+    ...rules(...keysRules),
+  });
 
 const holderStatus = z
   .object({

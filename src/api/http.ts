@@ -6,10 +6,11 @@
  * parse} or `schema.parse`, and encode with `z.encode`.
  */
 import { z } from "zod";
+import { keyRequirement } from "../core/lock-key.ts";
 import { lossReasons } from "../core/loss.ts";
 import { guarantees } from "../core/resource.ts";
 import { problemSchema } from "./problem.ts";
-import { attemptText, displayText, resourceText, tokenCodec } from "./text.ts";
+import { attemptText, displayText, keyText, resourceText, tokenCodec } from "./text.ts";
 
 /** Maximum time that one acquire request waits. */
 export const maxAcquireWaitMs = 30_000;
@@ -35,6 +36,11 @@ const ms = z.int().min(0);
 const attempt = attemptText.describe("UUID of this acquisition, chosen by the caller and new for each one.");
 const token = tokenCodec.describe("The token that this attempt was granted: a decimal string.");
 const resource = resourceText.describe("`namespace/name`.");
+// Requests are strict, so a replica that predates keys rejects this field instead of granting the whole resource.
+const key = keyText
+  .optional()
+  .describe(`Required if the resource has \`spec.keys\`, and not allowed otherwise: ${keyRequirement}.`);
+const echoedKey = z.string().optional().describe("The key from the request.");
 const leaseTiming = {
   leaseDurationMs: ms.describe(
     "Lease duration in milliseconds, from when the request was sent. It replaces the previous deadline.",
@@ -46,6 +52,7 @@ const leaseTiming = {
 
 export const acquireRequest = request({
   attempt,
+  key,
   waitMs: wholeNumber(0, maxAcquireWaitMs)
     .default(0)
     .describe(
@@ -57,6 +64,7 @@ export type AcquireRequest = z.infer<typeof acquireRequest>;
 
 export const acquireResponse = z.object({
   resource,
+  key: echoedKey,
   token: token.describe("The fencing token: higher than every one granted before."),
   attempt: z.string().describe("The attempt UUID from the request."),
   holder: z
@@ -82,13 +90,13 @@ export const acquireResponse = z.object({
     ),
 });
 
-export const renewRequest = request({ attempt, token });
+export const renewRequest = request({ attempt, token, key });
 export type RenewRequest = z.infer<typeof renewRequest>;
 
 export const renewResponse = z.object(leaseTiming);
 export type RenewResponse = z.infer<typeof renewResponse>;
 
-export const releaseRequest = request({ attempt, token });
+export const releaseRequest = request({ attempt, token, key });
 export type ReleaseRequest = z.infer<typeof releaseRequest>;
 
 export const releaseResponse = z.object({
@@ -100,6 +108,7 @@ export const releaseResponse = z.object({
 export type ReleaseResponse = z.infer<typeof releaseResponse>;
 
 export const forceReleaseRequest = request({
+  key,
   reason: displayText.describe("Reason to record for the forced release: 1 … 128 printable characters."),
 });
 export type ForceReleaseRequest = z.infer<typeof forceReleaseRequest>;
@@ -114,7 +123,7 @@ export type ForceReleaseResponse = z.infer<typeof forceReleaseResponse>;
 
 export const renewalsRequest = request({
   renewals: z
-    .array(request({ resource, attempt, token }), { error: "give a list" })
+    .array(request({ resource, attempt, token, key }), { error: "give a list" })
     .min(1, { error: `give 1 to ${maxRenewals} renewals` })
     .max(maxRenewals, { error: `give 1 to ${maxRenewals} renewals` })
     .describe(`1 … ${maxRenewals} renewals.`),
@@ -138,6 +147,7 @@ export type RenewalsResponse = z.infer<typeof renewalsResponse>;
 /** The informational state of a resource, returned by the coordinator and printed by `fenceline get -o json`. */
 export const stateResponse = z.object({
   resource: resource.describe("ID of the resource: `namespace/name`."),
+  key: echoedKey,
   highestToken: z
     .string()
     .describe(

@@ -27,10 +27,15 @@ export const leaderLease = "controller.fenceline.dev";
 /** Labels a Lease with its resource's {@link resourceLabelValue}. Only Fenceline may set or remove it. */
 export const resourceLabel = "fenceline.dev/resource";
 
+/** Set only on the Leases of keys, to the same value as {@link resourceLabel}. */
+export const keyOfLabel = "fenceline.dev/key-of";
+
 /** Protocol state stored in a Lease, as separate annotations so that admission policies and operators can read it. */
 export const leaseAnnotations = {
   /** Full name of the resource, which the label may truncate. */
   resource: "fenceline.dev/resource",
+  /** The key, percent-encoded. Absent from the resource's own Lease. */
+  key: "fenceline.dev/key",
   /** Highest token granted by this Lease. */
   token: "fenceline.dev/token",
   /** End of the reserved token range. Higher tokens need a new reservation from the sequence. */
@@ -78,6 +83,10 @@ const fitName = (prefix: string, name: string, limit: number): string => {
 
 /** Name of the Lease of a resource, in the resource's namespace: `fenceline-<name>`, hashed from 243 characters on. */
 export const leaseName = (name: string): string => fitName("fenceline-", name, 253);
+
+/** Name of the Lease of one key. Its prefix differs from that of every {@link leaseName}. */
+export const keyLeaseName = (name: string, key: string): string =>
+  `fenceline.key-${hash(`${name}/${key}`).slice(0, hashDigits)}`;
 
 /** Value of {@link resourceLabel}: the resource's name, hashed from 63 characters on. */
 export const resourceLabelValue = (name: string): string => fitName("", name, 63);

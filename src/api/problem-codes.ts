@@ -11,6 +11,7 @@ export const problems = {
   token_never_issued: { status: 409, title: "The token is higher than any that was granted." },
   token_already_used: { status: 409, title: "This single-use token has already been used." },
   tokens_exhausted: { status: 409, title: "The resource has no tokens left." },
+  too_many_keys: { status: 409, title: "The resource has reached its limit of keys in use." },
   issuer_mismatch: { status: 409, title: "Another cluster issues the tokens of this resource." },
   boundary_closed: {
     status: 503,

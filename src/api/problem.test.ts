@@ -12,6 +12,7 @@ test("every code keeps its released HTTP status", () => {
     token_never_issued: 409,
     token_already_used: 409,
     tokens_exhausted: 409,
+    too_many_keys: 409,
     issuer_mismatch: 409,
     boundary_closed: 503,
     unknown_resource: 404,

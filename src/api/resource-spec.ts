@@ -31,6 +31,7 @@ export const resourceSpec = ({ metadata, spec, status }: FencedResource): Resour
   reserve: BigInt(spec.tokens.reserve),
   store: spec.tokens.store,
   guarantee: status?.guarantee ?? "Advisory",
+  keys: spec.keys,
   boundary: {
     type: spec.boundary.type,
     advance: spec.boundary.advance,

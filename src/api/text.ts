@@ -1,5 +1,6 @@
 /** Validation of untrusted strings: tokens, attempts, names and free text. */
 import { z } from "zod";
+import { isLockKey, keyRequirement } from "../core/lock-key.ts";
 import { parseToken, type Token } from "../core/token.ts";
 
 /** The token format as a pattern that CRDs, policies and OpenAPI can use. The upper bound is checked separately. */
@@ -39,6 +40,11 @@ const textMessage = `give 1 to ${maxDisplayTextLength} printable characters`;
 export const displayText = z
   .string({ error: textMessage })
   .regex(/^[^\p{C}\p{Zl}\p{Zp}]{1,128}$/u, { error: textMessage });
+
+const keyMessage = `give a string of ${keyRequirement}`;
+
+/** A key of a keyed resource. */
+export const keyText = z.string({ error: keyMessage }).refine(isLockKey, { error: keyMessage });
 
 const nameMessage = "give a Kubernetes name: lower-case letters, digits, dots and dashes, at most 253";
 

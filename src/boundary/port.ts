@@ -30,7 +30,7 @@ export const unissued = "unissued";
 export type Marks =
   | {
       outcome: "ok";
-      /** The high-water mark of granted tokens. */
+      /** The high-water mark of granted tokens. With keys: the maximum of the floor and all marks. */
       granted: Token;
       refused: RejectionCounts;
       /** The closing id, set while the boundary is closed. */
@@ -69,6 +69,48 @@ export interface EffectDecision {
   decision: Decision;
 }
 
+/** The high-water mark of one key. */
+export interface KeyMark {
+  key: string;
+  token: Token;
+}
+
+/** `below_floor`: the key has no mark, and the token is not above the floor. This is routine, unlike `refused`. */
+export type KeyAdvance = Advance | { outcome: "below_floor"; floor: Token };
+
+/**
+ * The marks of a keyed resource. A write needs a token equal to its key's mark; a key without a mark accepts none. One
+ * floor per resource, which never decreases, stands in for all removed marks.
+ *
+ * `list`, `remove` and `raiseFloor` throw if they fail. They are safe to repeat.
+ */
+export interface KeyMarks {
+  /**
+   * Like {@link Boundary.advance} if the key has a mark, regardless of the floor. Otherwise creates the mark if `token`
+   * is above the floor, atomically with respect to everything that raises the floor. [R]
+   */
+  advance(key: string, token: Token, holder: HolderId, signal?: AbortSignal): Promise<KeyAdvance>;
+  list(signal?: AbortSignal): Promise<KeyMark[]>;
+  /**
+   * Deletes each of up to 200 marks if it still has the given token, and atomically raises the floor to that token. [R]
+   * Skips a mark that a transaction is using, without waiting.
+   */
+  remove(marks: readonly KeyMark[], signal?: AbortSignal): Promise<void>;
+  /** After this returns, `list` shows every mark that will ever be created at or below `floor`. */
+  raiseFloor(floor: Token, signal?: AbortSignal): Promise<void>;
+  /**
+   * Replaces {@link Boundary.reopen}. If the closing id is still `closing`, does the following atomically: applies each
+   * of `held` by the rules of `advance` under the previous floor, ignoring rejections; removes the marks of all other
+   * keys; raises the floor to `floor`; and opens the boundary. [R]
+   */
+  reopen(
+    floor: Token,
+    held: readonly (KeyMark & { holder: HolderId })[],
+    closing: string,
+    signal?: AbortSignal,
+  ): Promise<Advance>;
+}
+
 /** The system that checks fencing tokens. Each instance serves one resource and one version of its boundary spec. */
 export interface Boundary {
   /**
@@ -79,18 +121,24 @@ export interface Boundary {
   marks(signal?: AbortSignal): Promise<Marks>;
   /** Reopens the boundary at max(mark, token) for `holder`, if its closing id is still `closing`. */
   reopen(token: Token, holder: HolderId | undefined, closing: string, signal?: AbortSignal): Promise<Advance>;
+  /** Omitted if the type does not support keys. */
+  keys?: KeyMarks;
   /** Probes the guard without changing data, and checks for bypasses. */
   verify(signal?: AbortSignal): Promise<Verification>;
-  /** Counts side effects without a known outcome. Undefined if the query fails. */
-  openEffects?: (options?: { withinMs?: number; signal?: AbortSignal }) => Promise<OpenEffects | undefined>;
+  /** Counts side effects without a known outcome, of one key or of all. Undefined if the query fails. */
+  openEffects?: (options?: {
+    key?: string | undefined;
+    withinMs?: number;
+    signal?: AbortSignal;
+  }) => Promise<OpenEffects | undefined>;
   /** Returns each reconciliation once, so that the controller can emit an event for it. */
   takeDecisions?: (signal?: AbortSignal) => Promise<EffectDecision[]>;
   /** Unresolved side effects and checkpoints, with their tokens. Undefined if the query fails. */
-  taskActivity?: () => Promise<BoundaryActivity | undefined>;
+  taskActivity?: (key?: string) => Promise<BoundaryActivity | undefined>;
   /** Counts the distinct side effects completed under these tokens. Undefined if the query fails. */
   adoptedEffects?: (tokens: readonly Token[]) => Promise<number | undefined>;
   /** Age of the last transactional checkpoint in milliseconds. Undefined if there is none. */
-  checkpointMs?: (signal?: AbortSignal) => Promise<number | undefined>;
+  checkpointMs?: (signal?: AbortSignal, key?: string) => Promise<number | undefined>;
   /** Installs or repairs the guard. Omitted if the user manages the guard. */
   install?: (signal?: AbortSignal) => Promise<InstallResult>;
 }

@@ -20,6 +20,8 @@ export interface ResourceSpec {
   reserve: bigint;
   store: "Status" | "PostgreSQL";
   guarantee: Guarantee;
+  /** Set if the resource has one lock per key. */
+  keys?: { maxLive: number; idleSeconds: number } | undefined;
   boundary: {
     /** `None`, or a type in the boundary registry. */
     type: string;

@@ -1,7 +1,16 @@
+import { unescape as percentDecode } from "node:querystring";
 import type { LeaseObject } from "../api/lease.ts";
-import { leaseAnnotations, leaseName, resourceLabel, resourceLabelValue } from "../api/names.ts";
+import {
+  keyLeaseName,
+  keyOfLabel,
+  leaseAnnotations,
+  leaseName,
+  resourceLabel,
+  resourceLabelValue,
+} from "../api/names.ts";
 import type { EndedAttempt, HolderId, LeaseChange, LeaseView } from "../core/lease.ts";
 import { leaseFormat } from "../core/lease.ts";
+import { describeLock } from "../core/lock-key.ts";
 import { parseLossReason } from "../core/loss.ts";
 import type { WallTime } from "../core/time.ts";
 import { parseToken } from "../core/token.ts";
@@ -23,14 +32,39 @@ export interface ResourceName {
 
 export const keyOf = ({ namespace, name }: ResourceName): `${string}/${string}` => `${namespace}/${name}`;
 
-/** Returns the resource of a labeled Lease, or undefined if the Lease's name or label does not match that resource. */
-export const resourceOfLease = ({ metadata }: LeaseObject): ResourceName | undefined => {
+/** Identifies a Lease: the resource's own, or that of one of its keys. */
+export interface LockName extends ResourceName {
+  key?: string | undefined;
+}
+
+/** Names a lock in messages and in maps. Equals {@link keyOf} without a key. */
+export const lockId = (lock: LockName): string => describeLock(keyOf(lock), lock.key);
+
+export const leaseRef = ({ namespace, name, key }: LockName): ResourceName => ({
+  namespace,
+  name: key === undefined ? leaseName(name) : keyLeaseName(name, key),
+});
+
+const readKey = ({ metadata }: LeaseObject): string | undefined => {
+  const encoded = metadata.annotations?.[leaseAnnotations.key];
+  return encoded === undefined ? undefined : percentDecode(encoded);
+};
+
+/** Returns the lock of a labeled Lease, or undefined if the Lease's name or label does not match that lock. */
+export const lockOfLease = (object: LeaseObject): LockName | undefined => {
+  const { metadata } = object;
   const label = metadata.labels?.[resourceLabel];
   const name = metadata.annotations?.[leaseAnnotations.resource] ?? label;
   if (metadata.namespace === undefined || name === undefined) return undefined;
-  return leaseName(name) === metadata.name && resourceLabelValue(name) === label
-    ? { namespace: metadata.namespace, name }
-    : undefined;
+  const key = readKey(object);
+  const lock = { namespace: metadata.namespace, name, ...(key !== undefined && { key }) };
+  return leaseRef(lock).name === metadata.name && resourceLabelValue(name) === label ? lock : undefined;
+};
+
+/** Like {@link lockOfLease}, but ignores the Leases of keys. */
+export const resourceOfLease = (object: LeaseObject): ResourceName | undefined => {
+  const lock = lockOfLease(object);
+  return lock?.key === undefined ? lock : undefined;
 };
 
 const isHolder = (text: string): text is HolderId => text.includes("/");
@@ -51,7 +85,7 @@ const formatEnded = (ended: readonly EndedAttempt[]): string =>
   ended.map(({ holder, reason }) => `${holder}=${reason}`).join(" ");
 
 /** Parses a Lease. A holder identity in another format is foreign: the Lease is held, but matches no attempt. */
-export const readLease = (object: LeaseObject, resource: ResourceName): FencedLease => {
+export const readLease = (object: LeaseObject, resource: LockName): FencedLease => {
   const { metadata, spec } = object;
   const annotationValues = metadata.annotations ?? {};
   const token = parseToken(annotationValues[leaseAnnotations.token] ?? "");
@@ -65,7 +99,9 @@ export const readLease = (object: LeaseObject, resource: ResourceName): FencedLe
     view: {
       uid: metadata.uid,
       resourceVersion: metadata.resourceVersion,
-      ours: metadata.labels?.[resourceLabel] === resourceLabelValue(resource.name),
+      ours:
+        metadata.labels?.[resourceLabel] === resourceLabelValue(resource.name) &&
+        readKey(object) === resource.key,
       terminating: metadata.deletionTimestamp !== undefined,
       format: Number(annotationValues[leaseAnnotations.format] ?? leaseFormat),
       holder:
@@ -131,13 +167,16 @@ const leaseDraft = ({ object }: FencedLease, change: LeaseChange): Draft<LeaseOb
 };
 
 /** Fenceline creates a resource's Lease only in this form: without a holder or a reserved token range. [R] */
-export const emptyLease = (resource: ResourceName): Draft<LeaseObject> => ({
+export const emptyLease = (resource: LockName): Draft<LeaseObject> => ({
   metadata: {
-    name: leaseName(resource.name),
-    namespace: resource.namespace,
-    labels: { [resourceLabel]: resourceLabelValue(resource.name) },
+    ...leaseRef(resource),
+    labels: {
+      [resourceLabel]: resourceLabelValue(resource.name),
+      ...(resource.key !== undefined && { [keyOfLabel]: resourceLabelValue(resource.name) }),
+    },
     annotations: {
       [leaseAnnotations.resource]: resource.name,
+      ...(resource.key !== undefined && { [leaseAnnotations.key]: encodeURIComponent(resource.key) }),
       [leaseAnnotations.format]: String(leaseFormat),
     },
   },
@@ -146,29 +185,54 @@ export const emptyLease = (resource: ResourceName): Draft<LeaseObject> => ({
 
 /** Access to the Leases of resources. Reads are uncached; writes are conditional and return typed outcomes. */
 export interface Leases {
-  get(resource: ResourceName, signal?: AbortSignal): Promise<FencedLease | undefined>;
-  create(resource: ResourceName, signal?: AbortSignal): Promise<WriteResult<FencedLease>>;
+  get(resource: LockName, signal?: AbortSignal): Promise<FencedLease | undefined>;
+  create(resource: LockName, signal?: AbortSignal): Promise<WriteResult<FencedLease>>;
   write(
-    resource: ResourceName,
+    resource: LockName,
     read: FencedLease,
     change: LeaseChange,
     signal?: AbortSignal,
   ): Promise<WriteResult<FencedLease>>;
+  /** One consistent snapshot of the Leases of a resource's keys, by key. */
+  listKeys(resource: ResourceName, signal?: AbortSignal): Promise<Map<string, FencedLease>>;
+  /** Deletes exactly the version that was read, so that a concurrent grant survives. [R] */
+  remove(read: FencedLease, signal?: AbortSignal): Promise<WriteResult<undefined>>;
 }
 
-const typed = (result: WriteResult<LeaseObject>, resource: ResourceName): WriteResult<FencedLease> =>
+const pageSize = 500;
+
+const typed = (result: WriteResult<LeaseObject>, resource: LockName): WriteResult<FencedLease> =>
   result.outcome === "ok" ? { outcome: "ok", object: readLease(result.object, resource) } : result;
 
 export const makeLeases = (client: KubeClient): Leases => {
   return {
     async get(resource, signal) {
-      const ref = { namespace: resource.namespace, name: leaseName(resource.name) };
-      const result = await client.get(leaseKind, ref, signal);
+      const result = await client.get(leaseKind, leaseRef(resource), signal);
       return result.outcome === "found" ? readLease(result.object, resource) : undefined;
     },
     create: async (resource, signal) =>
       typed(await client.create(leaseKind, emptyLease(resource), signal), resource),
     write: async (resource, read, change, signal) =>
       typed(await client.update(leaseKind, leaseDraft(read, change), signal), resource),
+    async listKeys({ namespace, name }, signal) {
+      const query = {
+        namespace,
+        labelSelector: `${keyOfLabel}=${resourceLabelValue(name)}`,
+        limit: pageSize,
+      };
+      const found = new Map<string, FencedLease>();
+      let next: string | undefined;
+      do {
+        const page = await client.list(leaseKind, { ...query, continue: next }, signal);
+        for (const object of page.items) {
+          const lock = lockOfLease(object);
+          if (lock?.key !== undefined && lock.name === name) found.set(lock.key, readLease(object, lock));
+        }
+        next = page.continue;
+      } while (next !== undefined);
+      return found;
+    },
+    remove: ({ object, view: { uid, resourceVersion } }, signal) =>
+      client.remove(leaseKind, object.metadata, { uid, resourceVersion }, signal),
   };
 };

@@ -25,6 +25,7 @@ export const outcomes = {
     "lost",
     "boundary_closed",
     "tokens_exhausted",
+    "too_many_keys",
     "issuer_mismatch",
     ...refusals,
   ] as const,

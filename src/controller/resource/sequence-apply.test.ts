@@ -26,7 +26,13 @@ const resource: ResourceSpec = {
 const untouched = async () => {
   throw new Error("unexpected Lease access");
 };
-const leases: Leases = { get: untouched, create: untouched, write: untouched };
+const leases: Leases = {
+  get: untouched,
+  create: untouched,
+  write: untouched,
+  listKeys: untouched,
+  remove: untouched,
+};
 
 const apply = async (shown: SequenceState, ceiling: bigint) => {
   const store = makeMemoryStore("us");

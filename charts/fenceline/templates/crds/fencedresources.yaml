@@ -94,6 +94,16 @@ spec:
                   type: None
                   advance: OnGrant
               description: Lease, token and boundary settings. All of them have defaults.
+              x-kubernetes-validations:
+                - rule: has(self.keys) == has(oldSelf.keys)
+                  message: "cannot be added or removed: stop the holders, delete the FencedResource and create it again"
+                  fieldPath: .keys
+                - rule: "!has(self.keys) || self.boundary.type in ['None', 'PostgreSQL']"
+                  message: "is not supported by this boundary type: use None or PostgreSQL, or one FencedResource per key"
+                  fieldPath: .keys
+                - rule: "!has(self.keys) || self.boundary.advance == 'OnGrant'"
+                  message: "requires boundary.advance OnGrant: only a grant creates the high-water mark of a key"
+                  fieldPath: .keys
               type: object
               properties:
                 suspend:
@@ -355,6 +365,24 @@ spec:
                     - rule: (self.type == 'Gateway') == has(self.gateway)
                       message: "must be set if and only if type is Gateway: set both or neither"
                       fieldPath: .gateway
+                keys:
+                  type: object
+                  properties:
+                    maxLive:
+                      default: 4096
+                      description: "Maximum number of keys with a Lease: 1 to 20000, default 4096. At the limit a new key replaces an idle one, or fails with too_many_keys if all are in use."
+                      type: integer
+                      minimum: 1
+                      maximum: 20000
+                      format: int32
+                    idleSeconds:
+                      default: 60
+                      description: "Seconds after which the Lease and high-water mark of a free key are removed: 1 to 86400, default 60."
+                      type: integer
+                      minimum: 1
+                      maximum: 86400
+                      format: int32
+                  description: Gives the resource one lock per key, such as a tenant or shard. Every request must then name a key. Use {} for the defaults. Cannot be added or removed later.
             status:
               type: object
               properties:
