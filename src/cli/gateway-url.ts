@@ -1,8 +1,8 @@
 /** The gateway base URL of `fenceline exec --gateway`. */
 import { hash } from "node:crypto";
-import { type GatewayEndpoint, serveGatewayEndpoint } from "../holder/gateway-endpoint.ts";
+import { serveGatewayEndpoint } from "../holder/gateway-endpoint.ts";
 import type { GatewayGrant } from "../holder/gateway-request.ts";
-import type { Connector } from "../runtime/http/connector.ts";
+import type { ExecFeature } from "./exec/feature.ts";
 
 const firstPort = 16_384;
 /** A prime, because tokens can jump by powers of two. */
@@ -18,5 +18,11 @@ const portsOf = ({ resource, token }: GatewayGrant): number[] => {
   return Array.from({ length: bands }, (_, band) => firstPort + band * bandSize + offset);
 };
 
-export const openGatewayUrl = (connector: Connector, grant: GatewayGrant): Promise<GatewayEndpoint> =>
-  serveGatewayEndpoint(portsOf(grant), connector, () => grant);
+/** The URL carries the token of the first resource on the command line. */
+export const gatewayUrl: ExecFeature = ({ access: { gateway } }) =>
+  gateway &&
+  (async ([grant], cleanup) => {
+    const endpoint = await serveGatewayEndpoint(portsOf(grant), gateway, () => grant);
+    cleanup.defer(() => endpoint.close());
+    return { FENCELINE_GATEWAY_URL: endpoint.url };
+  });

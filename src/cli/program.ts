@@ -9,7 +9,7 @@ import { type DevFault, devFaults } from "../api/dev-faults.ts";
 import type { ClusterFlags } from "./cluster.ts";
 import type { DoctorFlags } from "./commands/doctor.ts";
 import type { EffectFlags, ProbeFlags } from "./commands/effects.ts";
-import type { ExecFlags } from "./commands/exec.ts";
+import { declareExec, type ExecFlags } from "./exec/flags.ts";
 import type { GetFlags } from "./commands/get.ts";
 import type { HistoryFlags } from "./commands/history.ts";
 import type { GuardFlags } from "./commands/guard.ts";
@@ -114,22 +114,7 @@ const addDev = (program: Command, deps: CliDeps): void => {
 };
 
 const addExec = (program: Command, deps: CliDeps, ended: CliResult): void => {
-  const execCommand = program
-    .command("exec")
-    .description("run a command while holding a lease, and stop it if the lease is lost")
-    .usage("--resource <ns/name> | --task <ns/name> [options] -- <command> [args...]")
-    .argument("[command...]", "command and arguments, after --")
-    .option("--resource <ns/name>", "FencedResource to acquire")
-    .option("--task <ns/name>", "run as an attempt of this FencedTask and acquire its resource")
-    .option("--skip-succeeded", "with --task: exit 0 if the task has already succeeded")
-    .option("--wait <seconds>", "maximum time to wait for the lease (default: no limit)")
-    .option("--no-wait", "exit immediately if the resource is held")
-    .option("--grace <seconds>", "time between SIGTERM and SIGKILL when the lease is lost", "10")
-    .option(
-      "--gateway [url]",
-      "set FENCELINE_GATEWAY_URL to a base URL for provider SDKs; url is needed with --server",
-    )
-    .option("--label <text>", "display name of the holder (default: the host name)")
+  const execCommand = declareExec(program)
     .action(async (words: string[], _: unknown, self: Command) => {
       const { exec } = await import("./commands/exec.ts");
       ended.code = await exec(self.optsWithGlobals<ExecFlags>(), afterDashes(words, deps.argv), deps);

@@ -12,41 +12,22 @@
 import { guaranteeMeaning } from "../../api/names.ts";
 import { hostname } from "node:os";
 import { displayText, resourceText } from "../../api/text.ts";
-import type { Token } from "../../core/token.ts";
 import { acquireResponseMs } from "../../holder/backoff.ts";
-import type { GatewayEndpoint } from "../../holder/gateway-endpoint.ts";
-import { type HolderAttempt, makeHolder, type ReleaseEnd } from "../../holder/holder.ts";
-import type { HoldView } from "../../holder/lease.ts";
+import { type HolderAttempt, makeHolder } from "../../holder/holder.ts";
 import { retryTransient } from "../../holder/task-client.ts";
-import { unreachableCause, type WaitEnd } from "../../holder/wait.ts";
+import type { Grant } from "../../holder/wire.ts";
 import { silentLogger } from "../../runtime/logger.ts";
 import { beginAttempt } from "../attempt.ts";
 import { isUnderNohup, type Running, runCommand } from "../command.ts";
-import {
-  type CoordinatorAccess,
-  type CoordinatorFlags,
-  connectCoordinator,
-  unwrapReply,
-} from "../coordinator.ts";
+import { type CoordinatorAccess, connectCoordinator, unwrapReply } from "../coordinator.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError, exitCode, signalCode } from "../errors.ts";
-import { openGatewayUrl } from "../gateway-url.ts";
+import { prepareEnvironment } from "../exec/environment.ts";
+import type { Contribute } from "../exec/feature.ts";
+import type { ExecFlags } from "../exec/flags.ts";
+import { makeProgressReporter, reportNoGrant, reportRelease } from "../exec/messages.ts";
 import { printable } from "../output/text.ts";
 import { listInheritedDescriptors } from "../process/descriptors.ts";
-
-export interface ExecFlags extends CoordinatorFlags {
-  resource?: string;
-  /** Alternative to `resource`: acquires the resource of this task. */
-  task?: string;
-  skipSucceeded?: boolean;
-  /** Acquisition timeout in seconds. False for `--no-wait`; undefined waits indefinitely. */
-  wait?: string | false;
-  /** Seconds between SIGTERM and SIGKILL. */
-  grace: string;
-  label?: string;
-  /** The gateway's address, or true to find it like the coordinator. */
-  gateway?: string | true;
-}
 
 /** How long to retry a coordinator that has never responded. */
 const contactMs = 10_000;
@@ -103,8 +84,9 @@ export const exec = async (flags: ExecFlags, argv: readonly string[], deps: CliD
   try {
     const { skipSucceeded = false, task } = flags;
     const resource = task === undefined ? name : await readTaskResource(task, access, deps);
+    const environment = await prepareEnvironment({ flags, access, deps });
     return await hold(
-      { resource, task, skipSucceeded, command, descriptors, label, graceMs, waitMs, access },
+      { resource, task, skipSucceeded, command, descriptors, label, graceMs, waitMs, access, environment },
       deps,
     );
   } finally {
@@ -131,6 +113,7 @@ interface Plan {
   graceMs: number;
   waitMs: number | undefined;
   access: CoordinatorAccess;
+  environment: Contribute;
 }
 
 const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
@@ -185,7 +168,7 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
       say(
         `unresolved effects from previous holders: ${end.openEffects}: see fenceline effects list ${resource}`,
       );
-    return await run(plan, end.token, holding, say, deps, (started) => {
+    return await run(plan, end, holding, say, deps, (started) => {
       running = started;
       if (interrupted !== undefined) void started.forward(interrupted);
     });
@@ -197,13 +180,14 @@ const hold = async (plan: Plan, deps: CliDeps): Promise<number> => {
 };
 
 const run = async (
-  { resource, task, skipSucceeded, command, descriptors, graceMs, access }: Plan,
-  token: Token,
+  { resource, task, skipSucceeded, command, descriptors, graceMs, access, environment }: Plan,
+  grant: Grant,
   holding: HolderAttempt,
   say: (text: string) => void,
   deps: CliDeps,
   onStart: (running: Running) => void,
 ): Promise<number> => {
+  const { token } = grant;
   const lost = new Promise<"lost">((resolve) => {
     if (holding.view().state === "lost") resolve("lost");
     holding.lost.addEventListener("abort", () => resolve("lost"));
@@ -221,18 +205,17 @@ const run = async (
     await holding.release();
     return exitCode("lost", true);
   }
-  const own = { FENCELINE_TOKEN: token.toString(), FENCELINE_RESOURCE: resource };
   const isOver = () => ["lost", "released"].includes(holding.view().state);
   let running: Running;
-  let endpoint: GatewayEndpoint | undefined;
+  const cleanup = new AsyncDisposableStack();
   try {
-    endpoint = access.gateway && (await openGatewayUrl(access.gateway, { resource, token, isOver }));
+    const env = await environment([{ ...grant, resource, isOver }], cleanup);
     running = await runCommand(command, descriptors, {
       ...deps,
-      env: { ...deps.env, ...own, ...(endpoint && { FENCELINE_GATEWAY_URL: endpoint.url }), ...attempt?.env },
+      env: { ...env, ...attempt?.env },
     });
   } catch (error) {
-    endpoint?.close();
+    await cleanup.disposeAsync();
     await attempt?.end(exitCode("usage", true));
     await holding.release();
     throw error;
@@ -242,7 +225,7 @@ const run = async (
   if (first !== "lost" && holding.view().state !== "lost" && running.alive())
     say("the command ended and left processes behind: stopping them before releasing the lease");
   const survivors = running.alive() ? await running.stop(graceMs) : [];
-  endpoint?.close();
+  await cleanup.disposeAsync();
   if (survivors.length > 0)
     say(
       `could not stop PID ${survivors.join(", ")} (another user's, or blocked in the kernel): stop it manually`,
@@ -257,72 +240,4 @@ const run = async (
   // The release can reveal a loss of the lease that no renewal had detected yet.
   const lostBeforeRelease = released.kind === "gone" && released.reason !== "released";
   return how === "lost" || isLost || lostBeforeRelease ? exitCode("lost", true) : how;
-};
-
-const reportRelease = (
-  released: ReleaseEnd,
-  token: bigint,
-  isLost: boolean,
-  say: (text: string) => void,
-): void => {
-  if (released.kind === "released") return isLost ? undefined : say(`released token ${token}`);
-  if (released.kind === "unknown")
-    return say(`could not confirm the release of token ${token} (${released.detail}): the lease will expire`);
-  if (released.kind === "gone" && !isLost)
-    say(`the lease was lost before the command ended (${released.reason})`);
-};
-
-const reportNoGrant = (end: Exclude<WaitEnd, { kind: "granted" }>, say: (text: string) => void) => {
-  switch (end.kind) {
-    case "busy":
-      say(`busy: ${end.detail}`);
-      return "busy";
-    case "lost":
-      say(`lease lost during acquisition (${end.reason})`);
-      return "lost";
-    case "refused":
-      say(`rejected (${end.code}): ${end.detail}`);
-      return "failed";
-    case "unreachable":
-      say(`${unreachableCause(end.code)}: ${end.detail}`);
-      return "unreachable";
-    case "given_up":
-      return "busy";
-  }
-};
-
-/** Prints state changes while waiting for and holding the lease, skipping consecutive duplicates. */
-const makeProgressReporter = (say: (text: string) => void): ((view: HoldView) => void) => {
-  let lastMessage = "";
-  const once = (text: string): void => {
-    if (text !== lastMessage) say(text);
-    lastMessage = text;
-  };
-  let wasUncertain = false;
-  return (view) => {
-    switch (view.state) {
-      case "waiting":
-        if (view.trouble !== undefined) once(`not acquired yet: ${view.trouble}: retrying`);
-        else if (view.waitingFor !== undefined) once(`waiting for ${view.waitingFor}`);
-        return;
-      case "held":
-        if (wasUncertain) once("renewed again");
-        wasUncertain = false;
-        return;
-      case "uncertain":
-        if (!wasUncertain)
-          once(`not renewed (${view.trouble}): the lease expires in ${Math.round(view.safeForMs / 1000)} s`);
-        wasUncertain = true;
-        return;
-      case "lost":
-        once(
-          view.reason === "forced" && view.trouble !== undefined
-            ? `lost (${view.trouble}): stopping the command`
-            : `lost (${view.reason}): stopping the command`,
-        );
-        return;
-      case "released":
-        return;
-    }
-  };
 };

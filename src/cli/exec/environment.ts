@@ -1,0 +1,20 @@
+/** Builds the command's environment. To add variables, list an {@link ExecFeature} here. */
+import { gatewayUrl } from "../gateway-url.ts";
+import type { Contribute, ExecContext, ExecFeature } from "./feature.ts";
+
+const tokenVariables: ExecFeature =
+  () =>
+  ([{ token, resource }]) => ({ FENCELINE_TOKEN: token.toString(), FENCELINE_RESOURCE: resource });
+
+const features: readonly ExecFeature[] = [tokenVariables, gatewayUrl];
+
+/** @throws CliError if a feature rejects its input. */
+export const prepareEnvironment = async (context: ExecContext): Promise<Contribute> => {
+  const contributions: (Contribute | undefined)[] = [];
+  for (const feature of features) contributions.push(await feature(context));
+  return async (grants, cleanup) => {
+    const env = { ...context.deps.env };
+    for (const contribute of contributions) Object.assign(env, await contribute?.(grants, cleanup));
+    return env;
+  };
+};
