@@ -8,9 +8,14 @@ import { spawn } from "node:child_process";
 import { existsSync, globSync, statSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { constants, tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
-import { ClusterError, childEnvironment } from "./harness/local-cluster/config.ts";
+import {
+  ClusterError,
+  childEnvironment,
+  compileFlags,
+  goEnvironment,
+} from "./harness/local-cluster/config.ts";
 import { isStrict, checkPrerequisites, type Machine, thisMachine } from "./harness/runner/machine.ts";
 import {
   closingLine,
@@ -34,16 +39,18 @@ const checks = [
   { name: "generated files", command: ["node", "src/manifests/generate.ts", "--check"] },
 ] as const;
 
+const applications = "test/applications";
+
 /** The Vitest projects and their prerequisites. */
 const levels = [
   { name: "unit", files: ["src/**/*.test.ts", "test/unit/**/*.test.ts"] },
   { name: "contract", files: ["test/contract/**/*.test.ts"] },
   { name: "sim", files: ["test/sim/**/*.test.ts"] },
   { name: "model", files: ["test/model/**/*.test.ts"], needs: "model" },
-  { name: "postgres", files: ["test/postgres/**/*.test.ts"], needs: "postgres" },
+  { name: "postgres", files: ["test/postgres/**/*.test.ts"], needs: "postgres", packages: applications },
   { name: "sdk", files: ["test/sdk/*.test.ts"], needs: "sdk", packages: "test/sdk" },
-  { name: "cluster", files: ["test/cluster/**/*.test.ts"], needs: "cluster" },
-  { name: "e2e", files: ["test/e2e/**/*.test.ts"], needs: "e2e" },
+  { name: "cluster", files: ["test/cluster/**/*.test.ts"], needs: "cluster", packages: applications },
+  { name: "e2e", files: ["test/e2e/**/*.test.ts"], needs: "e2e", packages: applications },
 ] as const;
 type Level = (typeof levels)[number];
 const levelNames = levels.map(({ name }) => name);
@@ -131,22 +138,38 @@ const runCheck = async (
 const modifiedMs = (file: string): number => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
 /**
- * Installs the npm and Python packages of a test directory, unless they are up to date. They are kept out of the root
- * package so that the demo does not wait for them. Returns false after printing why it failed.
+ * Installs the npm and Python packages and builds the Go programs of a test directory, unless they are up to date. They
+ * are kept out of the root package so that the demo does not wait for them. Returns false after printing why it failed.
  */
 const install = async (directory: string, env: NodeJS.ProcessEnv): Promise<boolean> => {
   const inside = (file: string) => join(root, directory, file);
   const stamp = inside("node_modules/.installed");
   const requirements = inside("requirements.txt");
-  if (modifiedMs(stamp) >= Math.max(modifiedMs(inside("package-lock.json")), modifiedMs(requirements)))
-    return true;
+  const goFiles = globSync(["go.mod", "**/*.go"], { cwd: inside("."), exclude: ["node_modules"] });
+  const inputs = ["package-lock.json", "requirements.txt", ...goFiles].map(inside);
+  if (modifiedMs(stamp) >= Math.max(...inputs.map(modifiedMs))) return true;
   print(`installing ${directory}`);
   const npm = ["npm", "ci", "--prefix", inside(".")];
   const pip = ["/usr/bin/pip3", "install", "--no-deps", "--no-compile", "--only-binary=:all:"];
   // Below node_modules, every tool ignores the packages and `npm ci` removes old versions.
   pip.push("--target", inside("node_modules/.python"), "--requirement", requirements);
-  for (const command of existsSync(requirements) ? [npm, pip] : [npm]) {
-    const { code, text } = await run(command, "returned", env);
+  const programs = goFiles.filter((file) => file.endsWith("main.go")).map((file) => inside(dirname(file)));
+  const go = [
+    "go",
+    "-C",
+    inside("."),
+    "build",
+    ...compileFlags,
+    "-o",
+    inside("node_modules/.bin/"),
+    ...programs,
+  ];
+  for (const command of [
+    npm,
+    ...(existsSync(requirements) ? [pip] : []),
+    ...(programs.length > 0 ? [go] : []),
+  ]) {
+    const { code, text } = await run(command, "returned", { ...env, ...goEnvironment });
     if (code === 0) continue;
     print(text.trimEnd());
     return false;
