@@ -245,6 +245,26 @@ spec:
                           enum:
                             - Hold
                             - Once
+                        connectionTokens:
+                          description: "true: also accept the token that a connection carries in its startup options, so programs need no changes. Requires mode Hold and advance OnGrant."
+                          type: boolean
+                        roles:
+                          description: "Database roles that need a token, including their members: 1 to 64. Other roles write without one. If omitted, every role needs a token."
+                          x-kubernetes-list-type: set
+                          minItems: 1
+                          maxItems: 64
+                          type: array
+                          items:
+                            type: string
+                            minLength: 1
+                            maxLength: 63
+                            pattern: ^\P{Cc}+$
+                        enforcement:
+                          description: Enforce (if omitted) rejects writes without a valid token. Audit accepts and records them, and the guarantee is Advisory.
+                          type: string
+                          enum:
+                            - Audit
+                            - Enforce
                         tables:
                           minItems: 1
                           maxItems: 256
@@ -265,6 +285,12 @@ spec:
                                 maxLength: 63
                                 pattern: ^\P{Cc}+$
                                 description: "Table: 1 to 63 characters."
+                              keyColumn:
+                                description: "Column that contains each row's key: 1 to 63 characters. Only with spec.keys."
+                                type: string
+                                minLength: 1
+                                maxLength: 63
+                                pattern: ^\P{Cc}+$
                             required:
                               - name
                           description: "Tables that reject writes with a stale token: 1 to 256."
@@ -362,6 +388,9 @@ spec:
                     - rule: (self.type == 'Gateway') == has(self.gateway)
                       message: "must be set if and only if type is Gateway: set both or neither"
                       fieldPath: .gateway
+                    - rule: "!has(self.postgresql) || !has(self.postgresql.connectionTokens) || !self.postgresql.connectionTokens || (self.postgresql.mode == 'Hold' && self.advance == 'OnGrant')"
+                      message: "requires mode Hold and advance OnGrant: change those fields, or remove this one"
+                      fieldPath: .postgresql.connectionTokens
                 keys:
                   type: object
                   properties:

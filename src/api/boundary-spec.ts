@@ -1,7 +1,7 @@
 /** `spec.boundary` of a FencedResource: where tokens are compared. */
 import { z } from "zod";
 import { gatewaySpec } from "./boundaries/gateway.ts";
-import { postgresqlSpec } from "./boundaries/postgresql.ts";
+import { connectionTokensRule, postgresqlSpec } from "./boundaries/postgresql.ts";
 import { rules } from "./crd.ts";
 
 /** The types that enforce tokens. The compiler requires a section below and an entry in the registry for each. */
@@ -41,6 +41,7 @@ export const boundarySpec = z
         message: `must be set if and only if type is ${type}: set both or neither`,
         fieldPath: `.${type.toLowerCase()}`,
       })),
+      connectionTokensRule,
     ),
   });
 

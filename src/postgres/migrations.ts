@@ -82,4 +82,22 @@ export const migrations: readonly Migration[] = [
     statements: [statement(4, "decision", "effect_decide", "take_decisions")],
     applied: hasColumn("decision", "reported"),
   },
+  {
+    version: 5,
+    name: "connection tokens, roles, audit mode and keys",
+    breaking: false,
+    statements: [
+      statement(5, "gate", "policy"),
+      statement(5, "advance", "reopen", "take_over", "configure", "add_resource"),
+      statement(5, "database_id", "fences_role", "exempt", "writers", "configure_policy"),
+      statement(5, "auditing", "audit_counter", "audit_write", "audit_report", "audit_reset"),
+      statement(5, "startup_tokens", "connection_entries", "enter_connection", "admit"),
+      statement(5, "refuse", "enter", "enter_slowly", "enter_audited"),
+      statement(5, "judge", "judge_row", "judge_write", "judge_slowly"),
+      statement(5, "read_checkpoint", "effect_write"),
+      statement(5, "expected_triggers", "policy_privileges"),
+      statement(5, "register", "guard", "unguard", "probe"),
+    ],
+    applied: hasColumn("policy", "enforcement"),
+  },
 ];

@@ -126,7 +126,7 @@ describe("Hold, OnGrant", () => {
     expect(error).toMatchObject({ code: "FNC01", message: "stale_fencing_token", severity: "ERROR" });
     const { detail, hint } = error as { detail: string; hint: string };
     expect(JSON.parse(detail)).toEqual({ resource, offered: "41", accepted: "42" });
-    expect(hint).toContain("do not try it again");
+    expect(hint).toContain("do not retry it");
     const unknown = await worker.query("select fenceline.enter('no/where', 1)").catch((e: unknown) => e);
     expect(unknown).toMatchObject({ code: "FNC03", message: "unknown_resource" });
   });

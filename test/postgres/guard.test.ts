@@ -335,7 +335,7 @@ describe("the DDL guard", () => {
   test("ignores a table that reuses the OID of a dropped guarded table", async () => {
     const { text, resource } = await table();
     const other = await table();
-    await db.admin.query(`insert into fenceline.mark (resource) values ('${resource}');
+    await db.admin.query(`insert into fenceline.mark (resource, gate) values ('${resource}', fenceline.gate('${resource}'));
       insert into fenceline.guarded (relation, name, resource) values ('${text}', 'shop.gone', '${resource}')`);
     const [found, ...others] = (await listBypasses(resource)).filter(({ state }) => state === "open");
     expect([found?.door, others]).toEqual(["shop.gone, which was guarded, was dropped", []]);

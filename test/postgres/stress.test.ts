@@ -18,7 +18,7 @@ afterAll(() => server[Symbol.asyncDispose]());
 const rowLock = [/ for share/, ""] as const;
 const sharedGate = [/pg_catalog\.pg_advisory_xact_lock_shared\([^)]+\)/, "true"] as const;
 const slowGate = [/perform pg_advisory_xact_lock_shared\([^)]+\)\);/, ""] as const;
-const ownGate = [/perform pg_advisory_xact_lock\(\d+, hashtext\(\$1\)\);/, ""] as const;
+const ownGate = [/perform pg_advisory_xact_lock\(\d+, fenceline\.gate\(\$1\)\);/, ""] as const;
 
 describe("no lower token commits after an advance returns", () => {
   test.for(isolationLevels)("at %s", { timeout }, async (isolation) => {

@@ -4,6 +4,7 @@ import { runEffect } from "../../src/client/effect.ts";
 import { readCheckpoint, withFence } from "../../src/client/fence.ts";
 import { migrations } from "../../src/postgres/migrations.ts";
 import { migrate, removeSchema } from "../../src/postgres/schema.ts";
+import { guardFunctions } from "../../src/postgres/schema/functions.ts";
 import { findBypasses } from "../../src/postgres/statements/bypasses.ts";
 import { runProgram } from "../harness/postgres-servers/lab.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
@@ -28,6 +29,7 @@ test("the checksum of released schema version 1 never changes", () => {
   ).toBe("28290f04f8aa49ba9a38da72ace9e17dec3dfcbc5025a03e4964c9052e819d00");
 });
 
+const released = guardFunctions(migrations.slice(0, 1)).map(({ name }) => name);
 const everything = [
   "select * from fenceline.mark order by id",
   "select * from fenceline.used order by id",
@@ -39,8 +41,7 @@ const everything = [
   `select p.proname, pg_get_function_arguments(p.oid), pg_get_function_result(p.oid), has_function_privilege('fenceline_worker', p.oid, 'EXECUTE'),
       has_function_privilege('fenceline_issuer', p.oid, 'EXECUTE'), has_function_privilege('fenceline_admin', p.oid, 'EXECUTE')
     from pg_proc p where p.pronamespace = 'fenceline'::regnamespace 
-      and p.proname not in ('acts_as', 'add_resource', 'effect', 'effects', 'effect_write', 'effect_decide', 'effect_claim',
-        'save_checkpoint', 'read_checkpoint', 'checkpoints', 'save_history', 'history', 'take_decisions') order by 1`,
+      and p.proname = any ('{${released.join()}}') order by 1`,
 ] as const;
 
 test("a version 1 database works before the upgrade and is intact after it", async () => {
@@ -79,7 +80,7 @@ test("a version 1 database works before the upgrade and is intact after it", asy
   );
   expect((await findBypasses(issuer, held.resource)).filter(({ state }) => state === "open")).toEqual([]);
 
-  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4]);
+  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4, 5]);
   expect(await look()).toEqual(before);
   for (const { resource } of [held, once, free, { resource: "shop/parts" }])
     expect(
@@ -115,7 +116,7 @@ test("only a superuser can upgrade a guard that a superuser installed", async ()
   await expect(migrate(owner)).rejects.toThrow(
     /a superuser installed the guard.*: run fenceline guard install as a superuser/,
   );
-  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4]);
+  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4, 5]);
   expect(await kinds()).not.toContain("version");
   expect(await migrate(owner)).toEqual([]);
   await owner.end();
@@ -147,7 +148,7 @@ test("upgrading from version 3 keeps effects, and then logs each reconciliation 
     code: "effect_unknown",
   });
 
-  expect(await migrate(db.open("postgres"))).toEqual([4]);
+  expect(await migrate(db.open("postgres"))).toEqual([4, 5]);
   expect(await charge("paid", async () => "second receipt")).toMatchObject({ value: "receipt" });
   const decide = (reason: string) =>
     db.admin.query("select fenceline.effect_decide($1, 'charge', 'lost', 2, 'succeeded', $2)", [

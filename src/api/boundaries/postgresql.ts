@@ -27,11 +27,31 @@ export const postgresqlSpec = z
       .enum(["Hold", "Once"])
       .default("Hold")
       .describe("Hold (default) allows any number of writes per token. Once allows one effect per token."),
+    connectionTokens: z
+      .boolean()
+      .optional()
+      .describe(
+        "true: also accept the token that a connection carries in its startup options, so programs need no changes. Requires mode Hold and advance OnGrant.",
+      ),
+    roles: z.array(identifier).min(1).max(64).optional().meta({
+      description:
+        "Database roles that need a token, including their members: 1 to 64. Other roles write without one. If omitted, every role needs a token.",
+      "x-kubernetes-list-type": "set",
+    }),
+    enforcement: z
+      .enum(["Audit", "Enforce"])
+      .optional()
+      .describe(
+        "Enforce (if omitted) rejects writes without a valid token. Audit accepts and records them, and the guarantee is Advisory.",
+      ),
     tables: z
       .array(
         z.object({
           schema: identifier.default("public").describe("Schema: 1 to 63 characters, default public."),
           name: identifier.describe("Table: 1 to 63 characters."),
+          keyColumn: identifier
+            .optional()
+            .describe("Column that contains each row's key: 1 to 63 characters. Only with spec.keys."),
         }),
       )
       .min(1)
@@ -49,3 +69,10 @@ export const postgresqlSpec = z
       fieldPath: ".adminSecretRef",
     }),
   });
+
+/** A rule of `spec.boundary`, because it also reads `advance`. */
+export const connectionTokensRule = {
+  rule: "!has(self.postgresql) || !has(self.postgresql.connectionTokens) || !self.postgresql.connectionTokens || (self.postgresql.mode == 'Hold' && self.advance == 'OnGrant')",
+  message: "requires mode Hold and advance OnGrant: change those fields, or remove this one",
+  fieldPath: ".postgresql.connectionTokens",
+};

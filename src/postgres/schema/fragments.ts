@@ -1,4 +1,4 @@
-/** First key ("FNCL") of every gate, a transaction-level advisory lock. The second key is `hashtext(resource)`. */
+/** First key ("FNCL") of every gate, a transaction-level advisory lock. The second key is `fenceline.gate(resource)`. */
 export const gateClass = 0x464e434c;
 
 /**

@@ -3,7 +3,7 @@ import { sqlFile } from "../sql-file.ts";
 const v1Privileges = sqlFile("schema/v1/rights");
 
 /**
- * The schema and table privileges that version 1 grants, which a dump may omit. If a superuser owns the schema, the
+ * The schema and table privileges that migrations grant, which a dump may omit. If a superuser owns the schema, the
  * owner of the functions needs them too.
  */
 export const tablePrivileges = [
@@ -14,4 +14,9 @@ export const tablePrivileges = [
     .filter((statement) => !statement.includes("on function")),
   "grant usage, create on schema fenceline to fenceline_owner",
   "grant select, insert, update, delete on fenceline.guarded to fenceline_owner",
+  `do $do$ begin
+    if to_regclass('fenceline.policy') is not null then
+      grant select on fenceline.policy to fenceline_reader, fenceline_issuer, fenceline_admin;
+    end if;
+  end $do$`,
 ].join("; ");
