@@ -2,7 +2,7 @@
 import { type AcquireOptions, type Client, type Holding, HoldLost, withHolding } from "./holding.ts";
 
 /** Options of {@link lead}. */
-export interface LeadOptions extends Pick<AcquireOptions, "label"> {
+export interface LeadOptions extends Pick<AcquireOptions, "label" | "key"> {
   /** Cancels the campaign or the leader's work. The lease is then released. */
   signal: AbortSignal;
 }
@@ -29,17 +29,18 @@ export const lead = async (
   client: Client,
   resource: string,
   work: (holding: Holding, signal: AbortSignal) => Promise<void>,
-  { signal, label }: LeadOptions,
+  { signal, label, key }: LeadOptions,
 ): Promise<void> => {
   while (!signal.aborted) {
     try {
       return await withHolding(client, resource, work, {
         signal,
+        key,
         contactMs: Infinity,
         ...(label === undefined ? {} : { label }),
       });
     } catch (error) {
-      if (error instanceof HoldLost && error.resource === resource) continue;
+      if (error instanceof HoldLost && error.resource === resource && error.key === key) continue;
       if (signal.aborted && isAbort(error, signal)) return;
       throw error;
     }

@@ -16,6 +16,17 @@ export class HoldBusy extends FencelineError {
   }
 }
 
+/** The caller waited without a timeout for a lock that it already holds. Locks are not reentrant. */
+export class HoldNested extends FencelineError {
+  override readonly name = "HoldNested";
+  readonly code = "nested";
+  constructor(lock: string) {
+    super(
+      `cannot acquire ${lock}: the calling code already holds it and would deadlock: reuse that holding, or set waitMs if the holder does not wait for this call`,
+    );
+  }
+}
+
 /** The coordinator rejected the request. Retrying will not help. */
 export class HoldRefused extends FencelineError {
   override readonly name = "HoldRefused";

@@ -4,18 +4,25 @@
  * A lease can expire during the work, before this process notices. Only the boundary can reject a late write, so send
  * the token with every write.
  */
-import { hostname } from "node:os";
-import type { Guarantee } from "../core/resource.ts";
 import { makeCoordinatorClient } from "../holder/client.ts";
-import { type Holder, type HolderAttempt as Hold, makeHolder, type ReleaseEnd } from "../holder/holder.ts";
+import { type Holder, makeHolder, type ReleaseEnd } from "../holder/holder.ts";
 import { HoldLost } from "../holder/lease.ts";
-import type { NoGrant } from "../holder/wait.ts";
+import { acquireInOrder, type LockRef } from "../holder/lock-order.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
 import { findDev } from "../runtime/dev-server.ts";
 import { makeHttpClient } from "../runtime/http/client.ts";
 import { makeLineLogger } from "../runtime/line-logger.ts";
+import {
+  acquireLease,
+  type AcquireOptions,
+  type Holding,
+  prepareAcquisition,
+  workAndRelease,
+} from "./acquisition.ts";
 import { exitCodeOf, HoldBusy, HoldRefused, HoldUnreachable } from "./errors.ts";
+import { type Acquisition, rememberInCaller, withDisposeScope } from "./nesting.ts";
 
+export type { AcquireOptions, Holding };
 export { exitCodeOf, HoldBusy, HoldLost, HoldRefused, HoldUnreachable };
 
 /** Address and credentials of the coordinator. */
@@ -34,38 +41,10 @@ export interface Client extends Holder {
   close(): void;
 }
 
-/** Options of {@link acquire} and {@link withHolding}. */
-export interface AcquireOptions {
-  /** Milliseconds to wait while the resource is busy; 0 fails immediately. Default: no limit. */
-  waitMs?: number;
-  /** Milliseconds to wait for the coordinator's first response. Default: 10,000. */
-  contactMs?: number;
-  /** Display name of the holder, 1 to 128 printable characters. Default: the host or pod name. */
-  label?: string;
-  /** Called once per reason when something other than a holder delays the grant. Default: emits a process warning. */
-  onTrouble?: (why: string) => void;
-  /** Cancels the wait. */
-  signal?: AbortSignal;
-}
-
-/** A lease with its fencing token. Pass it to `withFence`. `await using` releases it at the end of the block. */
-export interface Holding extends AsyncDisposable {
-  /** `namespace/name`. */
-  readonly resource: string;
-  readonly token: bigint;
-  /** The guarantee that the boundary provided when the token was granted. */
-  readonly guarantee: Guarantee;
-  /** Number of unresolved side effects left by earlier holders. `openEffects()` lists them. */
-  readonly openEffects?: number;
-  /** Aborted with {@link HoldLost} when the lease is lost. A lost lease is never regained. */
-  readonly lost: AbortSignal;
-  /**
-   * The current state. It checks the deadline first, so it is correct even after a pause that delayed the timers.
-   * Start no new work while it is `uncertain`.
-   */
-  state(): "held" | "uncertain" | "lost" | "released";
-  /** Stops renewing and releases the lease, within 2 s. Never rejects. Call it again to retry an `unknown` result. */
-  release(): Promise<ReleaseEnd>;
+/** One holding per requested lock, in the requested order. Pass it to `withFence` as a whole. */
+export interface Holdings extends ReadonlyArray<Holding>, AsyncDisposable {
+  /** Releases all the leases. Never rejects. */
+  release(): Promise<ReleaseEnd[]>;
 }
 
 const findDevServer = (): ConnectOptions => {
@@ -105,39 +84,15 @@ export const connect = (options?: ConnectOptions): Client => {
   };
 };
 
-const toAcquireError = (resource: string, end: NoGrant, signal: AbortSignal | undefined): unknown => {
-  switch (end.kind) {
-    case "busy":
-      return new HoldBusy(resource, end.detail, end.holder);
-    case "lost":
-      return new HoldLost(resource, end.reason);
-    case "refused":
-      return new HoldRefused(resource, end.code, end.detail);
-    case "unreachable":
-      return new HoldUnreachable(resource, end.detail, end.code);
-    case "given_up":
-      return signal?.reason;
-  }
-};
-
-const readState = (hold: Hold): ReturnType<Holding["state"]> => {
-  const { state } = hold.view();
-  // After the grant, only a release leads back to "waiting".
-  return state === "waiting" ? "released" : state;
-};
-
-/** Without a warning, a misconfigured resource would look like a hung program. */
-const warn = (resource: string) => (why: string) =>
-  process.emitWarning(`${resource} is not granted yet, retrying: ${why}`, "FencelineWarning");
-
 /**
  * Waits for the lease on `resource` and renews it until it is released or lost. Renewals keep the process alive.
  *
  * @throws {@link HoldBusy} if `waitMs` elapses.
  * @throws {@link HoldLost} if the lease was lost before the grant arrived.
+ * @throws `HoldNested` if an enclosing callback or `await using` block holds the same lock and `waitMs` is not set.
  * @throws {@link HoldRefused} if the resource does not exist or access is denied.
  * @throws {@link HoldUnreachable} if the coordinator is unavailable.
- * @throws TypeError if `resource` is not `namespace/name`, or a timeout is not a number.
+ * @throws TypeError if `resource` is not `namespace/name`, the key is invalid, or a timeout is not a number.
  * @throws The reason of `signal` if it is aborted.
  * @example
  * ```ts
@@ -148,43 +103,11 @@ const warn = (resource: string) => (why: string) =>
 export const acquire = async (
   client: Client,
   resource: string,
-  { waitMs, contactMs = 10_000, label = hostname(), onTrouble = warn(resource), signal }: AcquireOptions = {},
+  options: AcquireOptions = {},
 ): Promise<Holding> => {
-  if (!/^[^/]+\/[^/]+$/.test(resource))
-    throw new TypeError(
-      `${JSON.stringify(resource)} is not a valid resource name: write namespace/name, in lower case`,
-    );
-  for (const [name, value] of Object.entries({ waitMs, contactMs }))
-    if (value !== undefined && isNaN(value))
-      throw new TypeError(`cannot acquire ${resource}: ${name} is ${value}: pass a number of milliseconds`);
-  signal?.throwIfAborted();
-  const hold = client.hold({ resource, waitMs, contactMs, label }, signal);
-  let reported: string | undefined;
-  const unsubscribe = hold.subscribe((view) => {
-    if (view.state !== "waiting" || view.trouble === undefined || view.trouble === reported) return;
-    reported = view.trouble;
-    onTrouble(reported);
-  });
-  const end = await hold.granted;
-  unsubscribe();
-  if (end.kind !== "granted") {
-    // A grant that arrived after its deadline still has to be released.
-    await hold.release();
-    throw toAcquireError(resource, end, signal);
-  }
-  const { token, guarantee, openEffects } = end;
-  return {
-    resource,
-    token,
-    guarantee,
-    ...(openEffects !== undefined && { openEffects }),
-    lost: hold.lost,
-    state: () => readState(hold),
-    release: () => hold.release(),
-    async [Symbol.asyncDispose]() {
-      await hold.release();
-    },
-  };
+  const acquisition = prepareAcquisition(client, { resource, key: options.key }, options);
+  rememberInCaller([acquisition]);
+  return (await acquireLease(acquisition, options)).holding;
 };
 
 /**
@@ -205,28 +128,71 @@ export const withHolding = async <Result>(
   work: (holding: Holding, signal: AbortSignal) => Promise<Result>,
   options: AcquireOptions = {},
 ): Promise<Result> => {
-  const holding = await acquire(client, resource, options);
-  const { lost } = holding;
-  const signal = options.signal === undefined ? lost : AbortSignal.any([lost, options.signal]);
-  const [outcome] = await Promise.allSettled([startWork(holding, signal, work)]);
-  // Check the deadline now: a lease that expires during the release still covered the work.
-  holding.state();
-  const lostBefore: unknown = lost.reason;
-  const end = await holding.release();
-  const cause = outcome.status === "rejected" ? { cause: outcome.reason } : undefined;
-  if (lostBefore instanceof HoldLost) throw new HoldLost(resource, lostBefore.reason, cause);
-  if (end.kind === "gone" && end.reason !== "released") throw new HoldLost(resource, end.reason, cause);
-  if (outcome.status === "rejected") throw outcome.reason;
-  return outcome.value;
+  const acquisition = prepareAcquisition(client, { resource, key: options.key }, options);
+  const { holding } = await acquireLease(acquisition, options);
+  const leases = { acquisitions: [acquisition], holdings: [holding], signal: options.signal };
+  return workAndRelease(leases, (signal) => work(holding, signal));
 };
 
-const startWork = async <Result>(
-  holding: Holding,
-  signal: AbortSignal,
-  work: (holding: Holding, signal: AbortSignal) => Promise<Result>,
+const prepareAll = (client: Client, locks: readonly (string | LockRef)[], options: AcquireOptions) => {
+  if (!Array.isArray(locks) || options.key !== undefined)
+    throw new TypeError(
+      'pass the locks as a list, such as ["shop/orders", { resource: "shop/accounts", key: "7" }]',
+    );
+  return locks.map((lock) =>
+    prepareAcquisition(client, typeof lock === "string" ? { resource: lock } : lock, options),
+  );
+};
+
+const acquireLeases = (acquisitions: readonly Acquisition[], options: AcquireOptions): Promise<Holding[]> =>
+  acquireInOrder(
+    acquisitions,
+    { clock: systemClock, waitMs: options.waitMs, signal: options.signal },
+    async (acquisition, limits) => (await acquireLease(acquisition, { ...options, ...limits })).holding,
+  );
+
+/**
+ * Acquires several resources or keys, or none of them. Every caller takes its locks in the same order, so overlapping
+ * calls cannot deadlock. A lock listed twice is acquired once. `waitMs` covers the whole call.
+ *
+ * @throws Any error of {@link acquire}, after releasing the leases acquired so far.
+ * @example
+ * ```ts
+ * await using both = await acquireAll(client, [from, to].map((key) => ({ resource: "shop/accounts", key })));
+ * await withFence(pool, both, (tx) => transfer(tx, from, to));
+ * ```
+ */
+export const acquireAll = async (
+  client: Client,
+  locks: readonly (string | LockRef)[],
+  options: Omit<AcquireOptions, "key"> = {},
+): Promise<Holdings> => {
+  const acquisitions = prepareAll(client, locks, options);
+  rememberInCaller(acquisitions);
+  const holdings = await acquireLeases(acquisitions, options);
+  const release = () => Promise.all(holdings.map((holding) => holding.release()));
+  return withDisposeScope(Object.assign([...holdings], { release }), acquisitions);
+};
+
+/**
+ * Like {@link withHolding}, for the locks of {@link acquireAll}. The signal is aborted when any lease is lost.
+ *
+ * @throws {@link HoldLost} if any lease was lost before `work` finished.
+ * @throws Any error of {@link acquireAll} or of `work`.
+ * @example
+ * ```ts
+ * await withHoldings(client, ["shop/orders", "shop/stock"], (holdings) => withFence(pool, holdings, reserve));
+ * ```
+ */
+export const withHoldings = async <Result>(
+  client: Client,
+  locks: readonly (string | LockRef)[],
+  work: (holdings: readonly Holding[], signal: AbortSignal) => Promise<Result>,
+  options: Omit<AcquireOptions, "key"> = {},
 ): Promise<Result> => {
-  // Check the deadline, so that work never starts under an expired lease.
-  holding.state();
-  signal.throwIfAborted();
-  return work(holding, signal);
+  const acquisitions = prepareAll(client, locks, options);
+  const holdings = await acquireLeases(acquisitions, options);
+  return workAndRelease({ acquisitions, holdings, signal: options.signal }, (signal) =>
+    work(holdings, signal),
+  );
 };

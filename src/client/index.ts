@@ -2,6 +2,7 @@
 export { FencelineError } from "../core/error.ts";
 export type { Guarantee } from "../core/resource.ts";
 export { HoldLost } from "../holder/lease.ts";
+export type { LockRef } from "../holder/lock-order.ts";
 export {
   type EffectCode,
   EffectError,
@@ -16,7 +17,7 @@ export {
   runEffect,
 } from "./effect.ts";
 export { lead, type LeadOptions } from "./election.ts";
-export { exitCodeOf, HoldBusy, HoldRefused, HoldUnreachable } from "./errors.ts";
+export { exitCodeOf, HoldBusy, HoldNested, HoldRefused, HoldUnreachable } from "./errors.ts";
 export {
   CommitUnknown,
   enter,
@@ -30,12 +31,16 @@ export {
 export { gatewayFetch } from "./gateway-fetch.ts";
 export {
   acquire,
+  acquireAll,
   type AcquireOptions,
   type Client,
   connect,
   type ConnectOptions,
   type Holding,
+  type Holdings,
   withHolding,
+  withHoldings,
 } from "./holding.ts";
+export { partitionKey } from "./partition.ts";
 export { fenceRefusal, FenceRefusal, type RefusalCode, StaleToken } from "./refusal.ts";
 export { SchemaOutdated } from "./sql-errors.ts";

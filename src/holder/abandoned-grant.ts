@@ -6,6 +6,7 @@ import type { Token } from "../core/token.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { releaseMs } from "./backoff.ts";
 import type { CoordinatorClient, Reply } from "./client.ts";
+import type { LockRef } from "./lock-order.ts";
 import type { Grant } from "./wire.ts";
 
 /** Errors that the coordinator can return after it has committed a grant. */
@@ -27,13 +28,13 @@ export const mayHaveCommitted = (reply: Reply<Grant>): boolean =>
 /** The token that the Lease holds for `attempt`, if any. Use it only to release: the boundary may not know it. */
 export const findAbandonedGrant = async (
   { client, clock }: { client: CoordinatorClient; clock: Clock },
-  resource: string,
+  { resource, key }: LockRef,
   attempt: string,
 ): Promise<Token | undefined> => {
-  let reply = await client.owner(resource, releaseMs);
+  let reply = await client.owner(resource, releaseMs, key);
   if (reply.kind === "ok" && (reply.value.holder === undefined || reply.value.expired)) {
     await clock.sleep(commitMs);
-    reply = await client.owner(resource, releaseMs);
+    reply = await client.owner(resource, releaseMs, key);
   }
   return reply.kind === "ok" && reply.value.holder?.endsWith(`/${attempt}`) ? reply.value.token : undefined;
 };

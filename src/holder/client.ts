@@ -28,6 +28,7 @@ export type Reply<T> =
 
 export interface AcquireBody {
   attempt: string;
+  key?: string | undefined;
   /** Milliseconds to wait while the resource is busy: 0 to 30,000. */
   waitMs: number;
   /** Milliseconds already waited; sent as a header. */
@@ -37,6 +38,7 @@ export interface AcquireBody {
 
 export interface HeldBody {
   attempt: string;
+  key?: string | undefined;
   token: Token;
 }
 
@@ -128,6 +130,8 @@ export const pathOf = (kind: string, named: string, verb: string): string => {
   return `/v1/namespaces/${namespace}/${kind}/${name}${verb}`;
 };
 
+const leaseJson = (body: HeldBody) => ({ ...heldJson(body), key: body.key });
+
 const resourcePath = (resource: string, verb: string) => pathOf("resources", resource, verb);
 
 /** `resource` is `namespace/name`. Each call ends within `timeoutMs`, or as soon as `signal` is aborted. */
@@ -144,8 +148,13 @@ export const makeCoordinatorClient = (deps: ClientDeps) => ({
       timeoutMs,
       signal,
     }),
-  owner: (resource: string, timeoutMs: number) =>
-    call(deps, resourcePath(resource, ""), readOwner, { timeoutMs }),
+  owner: (resource: string, timeoutMs: number, key?: string) =>
+    call(
+      deps,
+      resourcePath(resource, key === undefined ? "" : `?key=${encodeURIComponent(key)}`),
+      readOwner,
+      { timeoutMs },
+    ),
   /** The last argument forces a new connection. After a request without a response, pooled ones may be dead too. */
   renew: (
     resource: string,
@@ -155,16 +164,16 @@ export const makeCoordinatorClient = (deps: ClientDeps) => ({
     newConnection?: boolean,
   ) =>
     call(deps, resourcePath(resource, "/renew"), readTerm, {
-      body: heldJson(body),
+      body: leaseJson(body),
       timeoutMs,
       signal,
       newConnection,
     }),
   release: (resource: string, body: HeldBody, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, resourcePath(resource, "/release"), readRelease, { body: heldJson(body), timeoutMs, signal }),
+    call(deps, resourcePath(resource, "/release"), readRelease, { body: leaseJson(body), timeoutMs, signal }),
   /** Force-releases the current holder's lease and records `reason`. */
-  force: (resource: string, reason: string, timeoutMs: number, signal?: AbortSignal) =>
-    call(deps, resourcePath(resource, "/force-release"), readForce, { body: { reason }, timeoutMs, signal }),
+  force: (resource: string, reason: string, timeoutMs: number, key?: string) =>
+    call(deps, resourcePath(resource, "/force-release"), readForce, { body: { reason, key }, timeoutMs }),
 });
 
 export type CoordinatorClient = ReturnType<typeof makeCoordinatorClient>;

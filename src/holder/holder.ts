@@ -50,6 +50,7 @@ export type ReleaseEnd =
 
 export interface HolderAttempt {
   readonly resource: string;
+  readonly key?: string | undefined;
   readonly attempt: string;
   /** Settles once; never rejects. */
   readonly granted: Promise<WaitEnd>;
@@ -90,11 +91,18 @@ const start = (
   options: HoldOptions,
   signal: AbortSignal | undefined,
 ): HolderAttempt => {
-  const { resource, label, resume } = options;
+  const { resource, key, label, resume } = options;
   const attempt = options.attempt ?? random.uuid();
   let known: KnownGrant | undefined;
   const logFields = () => ({ holder: known?.holder, token: known?.token, traceId: deriveTraceId(attempt) });
-  const tracker = makeLeaseTracker({ resource, first: initialHold(resume, clock), clock, log, logFields });
+  const tracker = makeLeaseTracker({
+    resource,
+    key,
+    first: initialHold(resume, clock),
+    clock,
+    log,
+    logFields,
+  });
   const granted = Promise.withResolvers<WaitEnd>();
   /** Aborted to stop all requests: on loss, after a failed wait, or on release. */
   const over = new AbortController();
@@ -119,7 +127,7 @@ const start = (
   const acquire = async (waitMs: number, waitedMs: number): Promise<Reply<Grant>> => {
     const reply = await client.acquire(
       resource,
-      { attempt, waitMs, waitedMs, label },
+      { attempt, key, waitMs, waitedMs, label },
       waitMs + acquireResponseMs,
       over.signal,
     );
@@ -127,7 +135,7 @@ const start = (
     return reply;
   };
 
-  const held = (token: Token) => ({ attempt, token });
+  const held = (token: Token) => ({ attempt, key, token });
 
   const run = async (): Promise<void> => {
     const end =
@@ -238,7 +246,7 @@ const start = (
     const hold = tracker.now();
     if (known === undefined) {
       const token = maybeCommitted
-        ? await findAbandonedGrant({ client, clock }, resource, attempt)
+        ? await findAbandonedGrant({ client, clock }, options, attempt)
         : undefined;
       if (token !== undefined) await client.release(resource, held(token), releaseMs);
       return { kind: "never_held" };
@@ -265,6 +273,7 @@ const start = (
   };
   return {
     resource,
+    key,
     attempt,
     granted: granted.promise,
     lost: tracker.lost,

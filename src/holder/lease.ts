@@ -14,6 +14,7 @@ import {
   reportedState,
   stepHold,
 } from "../core/hold.ts";
+import { describeLock } from "../core/lock-key.ts";
 import type { LossReason } from "../core/loss.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
@@ -26,11 +27,14 @@ import { errorOf } from "../core/message.ts";
 export class HoldLost extends FencelineError {
   readonly code = "lost";
   readonly resource: string;
+  /** The key, if the resource has keys. */
+  readonly key: string | undefined;
   readonly reason: LossReason;
-  constructor(resource: string, reason: LossReason, options?: ErrorOptions) {
-    super(`the lease on ${resource} was lost: ${reason}`, options);
+  constructor(resource: string, reason: LossReason, options?: ErrorOptions & { key?: string | undefined }) {
+    super(`the lease on ${describeLock(resource, options?.key)} was lost: ${reason}`, options);
     this.name = "HoldLost";
     this.resource = resource;
+    this.key = options?.key;
     this.reason = reason;
   }
 }
@@ -78,6 +82,7 @@ export interface LeaseTracker {
 
 interface LeaseTrackerDeps {
   resource: string;
+  key: string | undefined;
   /** The initial state. */
   first: Hold;
   clock: Clock;
@@ -90,6 +95,7 @@ const tick: HoldEvent = { kind: "tick" };
 
 export const makeLeaseTracker = ({
   resource,
+  key,
   first,
   clock,
   log,
@@ -144,7 +150,7 @@ export const makeLeaseTracker = ({
     if (hold !== before) arm();
     if (hold.state === "lost" && before.state !== "lost") {
       log.warn({ resource, ...logFields(), reason: hold.reason }, "lease lost");
-      lost.abort(new HoldLost(resource, hold.reason));
+      lost.abort(new HoldLost(resource, hold.reason, { key }));
     }
     notify(now);
     return hold;

@@ -16,6 +16,7 @@ export interface TaskCheckpoint {
 export interface TaskSeen {
   /** `namespace/name` of the FencedResource that each attempt holds. */
   resource: string;
+  key?: string;
   state: TaskState | (string & {});
   reason: string;
   checkpoint?: TaskCheckpoint;
@@ -45,9 +46,9 @@ const withCheckpoint = (from: unknown): BeginResult => {
 };
 
 const parseTaskSnapshot = (body: unknown): TaskSeen | undefined => {
-  const { resource, state, reason, checkpoint } = fieldsOf(body);
+  const { resource, key, state, reason, checkpoint } = fieldsOf(body);
   return typeof resource === "string" && typeof state === "string" && typeof reason === "string"
-    ? { resource, state, reason, ...withCheckpoint(checkpoint) }
+    ? { resource, ...(typeof key === "string" && { key }), state, reason, ...withCheckpoint(checkpoint) }
     : undefined;
 };
 
@@ -63,8 +64,8 @@ const parseCheckpointResult = (body: unknown) => {
 
 const taskPath = (task: string, verb = "") => pathOf("tasks", task, verb);
 
-/** Converts the token in a request body to its wire format. */
-const json = (body: HeldBody) => ({ ...body, ...heldJson(body) });
+/** Converts a request body to its wire format. The task determines the key. */
+const json = ({ key: _, ...body }: HeldBody) => ({ ...body, ...heldJson(body) });
 
 type End = HeldBody & { outcome: "Succeeded" | "Failed" | "Moved"; reason?: string };
 

@@ -10,6 +10,8 @@ import type { Grant, ProblemResponse } from "./wire.ts";
 export interface HoldOptions {
   /** `namespace/name`. */
   resource: string;
+  /** The key to lock, if the resource has keys. */
+  key?: string | undefined;
   /** UUID of the acquisition. Default: a new UUID. */
   attempt?: string | undefined;
   /** The holder's display name. */

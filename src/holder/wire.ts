@@ -22,6 +22,10 @@ export interface Grant extends Term {
   guarantee: Guarantee;
   /** Number of unresolved side effects at the time of the grant. */
   openEffects?: number | undefined;
+  /** The type of the resource's boundary. Older coordinators omit it. */
+  boundary?: string | undefined;
+  /** Whether the boundary accepts tokens in connection options. */
+  connectionTokens?: boolean | undefined;
 }
 
 /** Whether the lease was released, or why it had already ended. */
@@ -75,6 +79,8 @@ export const readGrant = (body: unknown): Grant | undefined => {
     configuredDurationMs: countOf(body["configuredDurationMs"]),
     guarantee: guarantees.find((known) => known === body["guarantee"]) ?? "Advisory",
     openEffects: countOf(body["openEffects"]),
+    boundary: textOf(body["boundary"]),
+    connectionTokens: body["connectionTokens"] === true || undefined,
   };
 };
 
