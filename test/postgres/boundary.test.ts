@@ -57,6 +57,28 @@ test("terminates a holder that stalls in its transaction after the eviction time
   ]);
 });
 
+test("terminates only its own holder when two resource names have the same hash", async () => {
+  const hold = async (resource: string) => {
+    await db.admin.query("select fenceline.add_resource($1, 'OnGrant')", [resource]);
+    await db.advance(resource, 41);
+    const client = await db.as("worker");
+    await client.query("begin");
+    const { rows } = await client.query(
+      "select fenceline.enter($1, 41), pg_backend_pid() as pid, hashtext($1) as hash",
+      [resource],
+    );
+    return { client, ...rows[0] };
+  };
+  const other = await hold("shop/tenant-124489");
+  const own = await hold("shop/tenant-147759");
+  expect(own.hash).toBe(other.hash);
+  const onEvicted = vi.fn<(pid: number) => void>();
+  const boundary = boundaryOf("shop/tenant-147759", onEvicted);
+  expect(await boundary.advance(42n as Token, holder("b"))).toEqual({ outcome: "ok" });
+  expect(onEvicted.mock.calls).toEqual([[own.pid]]);
+  expect(await stateOf(other.client.query("commit"))).toBe("00000");
+});
+
 test("reports a slowly terminating session once", async () => {
   const { resource } = await db.guarded(41);
   const slow = await db.as("worker");

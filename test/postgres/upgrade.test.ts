@@ -20,13 +20,14 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-test("the checksum of released schema version 1 never changes", () => {
-  const [first] = migrations;
-  expect(
-    createHash("sha256")
-      .update(first?.statements.join("\n;\n") ?? "")
-      .digest("hex"),
-  ).toBe("28290f04f8aa49ba9a38da72ace9e17dec3dfcbc5025a03e4964c9052e819d00");
+// dc53770 released version 1, and 158f451 versions 2 and 3.
+test.for([
+  [1, "28290f04f8aa49ba9a38da72ace9e17dec3dfcbc5025a03e4964c9052e819d00"],
+  [2, "56833f8f31f1588ba25fc2d8dbea9f267d7290e7665d8048daf09446c890d221"],
+  [3, "5aee8d4ee9e4853da7f9144bef2a2cb0156a7e0940a3df604d76ce0c9bc3ddcd"],
+] as const)("the checksum of released schema version %i never changes", ([version, checksum]) => {
+  const text = migrations[version - 1]?.statements.join("\n;\n") ?? "";
+  expect(createHash("sha256").update(text).digest("hex")).toBe(checksum);
 });
 
 const released = guardFunctions(migrations.slice(0, 1)).map(({ name }) => name);

@@ -11,7 +11,7 @@ import type { Database, RunOptions } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
 import type { Limiter } from "../../runtime/limiter.ts";
 import { advance } from "../../postgres/statements/advance.ts";
-import { type Blocker, evict } from "../../postgres/statements/evict.ts";
+import { type Blocker, evict, gateKey } from "../../postgres/statements/evict.ts";
 import { currentLogin, grantIssuer } from "../../postgres/statements/grant-issuer.ts";
 import { mark } from "../../postgres/statements/mark.ts";
 import {
@@ -108,9 +108,11 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
     const counted = new Set<number>();
     const watch = async () => {
       await clock.sleep(Math.max(0, evictAfterMs - (clock.mono() - startedAt)), done.signal);
+      const options = { urgent: true, withinMs: graceMs };
+      const key = await queryOptional(gateKey(resource), options);
       for (;;) {
         // Not aborted when the advance succeeds, so that every terminated session is counted.
-        left = await database.run(evict(resource), { urgent: true, withinMs: graceMs });
+        left = await database.run(evict(resource, key?.gate), options);
         for (const { pid, ended } of left)
           if (ended && !counted.has(pid)) {
             counted.add(pid);

@@ -1,11 +1,12 @@
 /**
- * Measures guard overhead by alternating the same pgbench statement between a guarded and an unguarded table. Also
- * measures advance latency while eight clients write with the old token.
+ * Measures guard overhead by alternating the same pgbench statement between a guarded table and a baseline: an
+ * unguarded table, or one with a hand-written trigger. Also measures advance latency while eight clients write with
+ * the old token.
  *
  * Reports two ratios: client latency, which is sensitive to background load, and server CPU time, which is much less
  * so.
  *
- *     node test/bench/postgres/main.ts [--pairs 9] [--seconds 1] [--durable] [--only single,transaction,rows,advance]
+ *     node test/bench/postgres/main.ts [--pairs 9] [--seconds 1] [--durable] [--only FORM,…,advance]
  */
 import { execFile } from "node:child_process";
 import { chmodSync, readFileSync, writeFileSync } from "node:fs";
@@ -24,7 +25,10 @@ const { values } = parseArgs({
     pairs: { type: "string", default: "9" },
     seconds: { type: "string", default: "1" },
     durable: { type: "boolean", default: false },
-    only: { type: "string", default: "single,transaction,rows,advance" },
+    only: {
+      type: "string",
+      default: "single,transaction,rows,peer-single,peer-transaction,peer-connection,advance",
+    },
   },
 });
 const pairs = Number(values.pairs);
@@ -41,14 +45,30 @@ const run = promisify(execFile);
 const resource = "shop/bench";
 const token = 42;
 
+// One definition for all tables: LIKE omits the fillfactor, and only a table with free space gets HOT updates.
+const tables = ["plain", "guarded", "peer", "carried"];
+for (const name of tables)
+  await db.admin.query(`
+    create table ${name} (id int primary key, v int not null default 0) with (fillfactor = 45);
+    insert into ${name} select generate_series(1, 100000);
+    analyze ${name};
+    grant select, update on ${name} to worker`);
 await db.admin.query(`
-  create table guarded (id int primary key, v int not null default 0) with (fillfactor = 50);
-  insert into guarded select generate_series(1, 100000);
-  create table plain (like guarded including all);
-  insert into plain select * from guarded;
-  grant select, insert, update, delete on guarded, plain to worker;
-  select fenceline.guard('guarded', '${resource}')`);
-await db.advance(resource, token);
+  select fenceline.guard('guarded', '${resource}');
+  select fenceline.guard('carried', 'shop/carried');
+  select fenceline.configure_policy('shop/carried', connection_tokens => true);
+  select fenceline.guard('carried', 'shop/carried');
+  create table fence (resource text primary key, token bigint not null);
+  insert into fence values ('${resource}', ${token});
+  create function check_token() returns trigger language plpgsql security definer as $$
+  declare granted bigint;
+  begin
+    select token into granted from public.fence where resource = tg_argv[0] for share;
+    if granted is distinct from current_setting('app.token')::bigint then raise exception 'stale token'; end if;
+    return null;
+  end $$;
+  create trigger check_token after insert or update or delete on peer execute function check_token('${resource}')`);
+for (const name of [resource, "shop/carried"]) await db.advance(name, token);
 
 /** CPU seconds of all finished sessions, which the kernel adds to the postmaster's child times. */
 const sessionCpuSeconds = (): number => {
@@ -77,7 +97,10 @@ const measureCost = async (name: string, script: string, clients: number): Promi
   const load = ["-c", String(clients), "-j", "1", "-T", values.seconds, "-f", file, db.name];
   const [idle, before] = [processes(), sessionCpuSeconds()];
   const { stdout } = await run(path.join(serverPrograms(), "pgbench"), [...args, ...load], {
-    env: serverEnvironment(),
+    env: {
+      ...serverEnvironment(),
+      PGOPTIONS: `-c app.token=${token} -c fenceline.tokens=shop/carried:${token}`,
+    },
   });
   await until("the sessions to end", 10_000, () => processes() === idle);
   const done = Number(/transactions actually processed: (\d+)/.exec(stdout)?.[1]);
@@ -88,27 +111,57 @@ const measureCost = async (name: string, script: string, clients: number): Promi
 };
 
 const enter = `fenceline.enter('${resource}', ${token})`;
-const forms = {
-  single: {
+const setToken = `set_config('app.token', '${token}', true) is not null`;
+const single = (name: string, call?: string) =>
+  `\\set id random(1, 100000)\nupdate ${name} set v = v + 1 where id = :id${call === undefined ? "" : ` and (select ${call})`};\n`;
+const transaction = (name: string, call: string) => `begin;\nselect ${call};\n${single(name)}commit;\n`;
+const thousandRows = (name: string, call: string) =>
+  `\\set id random(1, 99000)\nupdate ${name} set v = v + 1 where id between :id and :id + 999 and (select ${call});\n`;
+
+const forms = [
+  {
+    name: "single",
     title: "one statement",
     clients: [1, 4, 8],
-    plain: "\\set id random(1, 100000)\nupdate plain set v = v + 1 where id = :id;\n",
-    guarded: `\\set id random(1, 100000)\nupdate guarded set v = v + 1 where id = :id and (select ${enter});\n`,
+    plain: single("plain"),
+    guarded: single("guarded", enter),
   },
-  transaction: {
+  {
+    name: "transaction",
     title: "BEGIN, enter, UPDATE, COMMIT",
     clients: [1, 4, 8],
-    plain:
-      "\\set id random(1, 100000)\nbegin;\nselect 1;\nupdate plain set v = v + 1 where id = :id;\ncommit;\n",
-    guarded: `\\set id random(1, 100000)\nbegin;\nselect ${enter};\nupdate guarded set v = v + 1 where id = :id;\ncommit;\n`,
+    plain: transaction("plain", "1"),
+    guarded: transaction("guarded", enter),
   },
-  rows: {
+  {
+    name: "rows",
     title: "1,000 rows in one statement",
     clients: [1],
-    plain: "\\set id random(1, 99000)\nupdate plain set v = v + 1 where id between :id and :id + 999;\n",
-    guarded: `\\set id random(1, 99000)\nupdate guarded set v = v + 1 where id between :id and :id + 999 and (select ${enter});\n`,
+    plain: thousandRows("plain", "true"),
+    guarded: thousandRows("guarded", enter),
   },
-} as const;
+  {
+    name: "peer-single",
+    title: "one statement, against a hand-written trigger",
+    clients: [4],
+    plain: single("peer", setToken),
+    guarded: single("guarded", enter),
+  },
+  {
+    name: "peer-transaction",
+    title: "transaction, against a hand-written trigger",
+    clients: [4],
+    plain: transaction("peer", setToken),
+    guarded: transaction("guarded", enter),
+  },
+  {
+    name: "peer-connection",
+    title: "connection token, against a hand-written trigger",
+    clients: [4],
+    plain: single("peer"),
+    guarded: single("carried"),
+  },
+];
 
 const ratios = (guarded: readonly number[], plain: readonly number[]): string => {
   const all = guarded.map((value, pair) => value / (plain[pair] ?? Number.NaN));
@@ -116,13 +169,13 @@ const ratios = (guarded: readonly number[], plain: readonly number[]): string =>
   return `${show(0.5)} (${show(0)} – ${show(1)})`;
 };
 
-const measurePairs = async (name: keyof typeof forms): Promise<string[][]> => {
-  const { title, clients, plain, guarded } = forms[name];
+const measurePairs = async (form: (typeof forms)[number]): Promise<string[][]> => {
+  const { name, title, clients, plain, guarded } = form;
   const lines: string[][] = [];
   for (const count of clients) {
     const costs = { plain: [] as Cost[], guarded: [] as Cost[] };
     for (let pair = 0; pair < pairs; pair += 1) {
-      for (const table of ["guarded", "plain", "fenceline.mark"]) await db.admin.query(`vacuum ${table}`);
+      for (const table of [...tables, "fence", "fenceline.mark"]) await db.admin.query(`vacuum ${table}`);
       const sides = pair % 2 === 0 ? (["plain", "guarded"] as const) : (["guarded", "plain"] as const);
       for (const side of sides)
         costs[side].push(await measureCost(`${name}-${side}`, side === "plain" ? plain : guarded, count));
@@ -182,13 +235,15 @@ const advances = async (pauseMs: number): Promise<number[]> => {
 };
 
 console.log(
-  `${pairs} pairs of ${values.seconds} s, fsync ${values.durable ? "on" : "off"}; ratio of the time a transaction takes, guarded to unguarded: median (min – max)`,
+  `${pairs} pairs of ${values.seconds} s, fsync ${values.durable ? "on" : "off"}; ratio of the time a transaction takes, guarded to baseline: median (min – max)`,
 );
 const lines: string[][] = [];
-for (const name of ["single", "transaction", "rows"] as const)
-  if (only.includes(name)) lines.push(...(await measurePairs(name)));
+for (const form of forms) if (only.includes(form.name)) lines.push(...(await measurePairs(form)));
 if (lines.length > 0)
-  table(["form", "clients", "time", "server's work", "time, plain", "work, plain", "work, guarded"], lines);
+  table(
+    ["form", "clients", "time", "server's work", "time, baseline", "work, baseline", "work, guarded"],
+    lines,
+  );
 
 if (only.includes("advance")) {
   const rows: string[][] = [];

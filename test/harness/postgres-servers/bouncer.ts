@@ -26,6 +26,7 @@ export const startBouncer = async (
   lab: Lab,
   server: PostgresServer,
   connections: number,
+  ignoredParameters = "extra_float_digits",
 ): Promise<Bouncer> => {
   const [port = 0] = await freePorts(1);
   const { uid, gid } = serverUser();
@@ -46,7 +47,7 @@ auth_file = ${path.join(folder, "users")}
 pool_mode = transaction
 max_client_conn = 500
 default_pool_size = ${connections}
-ignore_startup_parameters = extra_float_digits
+ignore_startup_parameters = ${ignoredParameters}
 `,
   );
   writeFileSync(

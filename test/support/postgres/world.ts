@@ -1,5 +1,5 @@
 /** A test database with the guard installed and the roles of a real deployment. */
-import type { Client } from "pg";
+import type { Client, ClientConfig } from "pg";
 import { type Database, openDatabase } from "../../../src/postgres/database.ts";
 import type { Migration } from "../../../src/postgres/migrations.ts";
 import { migrate } from "../../../src/postgres/schema.ts";
@@ -41,8 +41,13 @@ export class FencedDatabase implements AsyncDisposable {
   }
 
   /** Opens a connection that is closed when this fixture is disposed. */
-  async as(user: "worker" | "issuer" | "reader" | "admin" | "postgres", port?: number): Promise<Client> {
-    const client = await this.server.connect(this.name, user, port === undefined ? {} : { port });
+  as(user: "worker" | "issuer" | "reader" | "admin" | "postgres", port?: number): Promise<Client> {
+    return this.connect(user, port === undefined ? {} : { port });
+  }
+
+  /** Like `as`, for any role and connection settings. */
+  async connect(user: string, config: ClientConfig = {}): Promise<Client> {
+    const client = await this.server.connect(this.name, user, config);
     this.#clients.push(client);
     return client;
   }
