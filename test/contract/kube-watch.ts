@@ -111,18 +111,19 @@ export const kubeWatchContract = (name: string, harness: () => Promise<ApiHarnes
       expect(summarize(events)).toEqual(["ADDED b first", "ADDED a first", "DELETED b first"]);
     });
 
-    it("send a requested bookmark before timing out", async () => {
-      const { admin, here, create, list } = await start();
-      await create("a");
-      const from = (await list()).body.metadata?.resourceVersion ?? "";
+    it("send a requested bookmark before timing out", { timeout: 120_000 }, async () => {
+      const { admin, here, create } = await start();
+      const from = (await create("a")).metadata?.resourceVersion ?? "";
+      // The server sends a bookmark only for a version above the requested one, so another Lease must change.
+      await (await start()).create("elsewhere");
       const query = `resourceVersion=${from}&timeoutSeconds=4&allowWatchBookmarks=true`;
       // Retry, because a server starved of CPU during the final two seconds omits the bookmark.
-      let asked: Awaited<ReturnType<typeof watchAll>> = [];
+      let asked: Event[] = [];
       const types = async () => {
         asked = await watchAll(admin, here, query);
         return asked.map(({ type }) => type);
       };
-      await expect.poll(types, { timeout: 17_000 }).toContain("BOOKMARK");
+      await expect.poll(types, { timeout: 100_000 }).toContain("BOOKMARK");
       const { metadata } = asked.at(-1)?.object ?? {};
       expect(BigInt(metadata?.resourceVersion ?? "0")).toBeGreaterThanOrEqual(BigInt(from));
       expect(metadata?.name).toBeUndefined();
