@@ -50,6 +50,7 @@ export default defineConfig({
           "test/cluster/policies/pods.test.ts",
           "test/cluster/policies/sequences.test.ts",
           "test/cluster/postgres/faults.test.ts",
+          "test/cluster/postgres/store-change.test.ts",
         ),
         // These tests spend half their time waiting for leases, backoff and restarts.
         maxWorkers: 2,

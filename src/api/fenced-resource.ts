@@ -55,14 +55,9 @@ const tokensSpec = z
     store: z
       .enum(stores)
       .default("Status")
-      .meta({
-        description:
-          "Where the sequence of tokens is kept: Status (a FencedSequence in this cluster, default) or PostgreSQL (the installation's database). Cannot be changed later.",
-        ...rules({
-          rule: "self == oldSelf",
-          message: "cannot be changed: create a new FencedResource with the other store",
-        }),
-      }),
+      .describe(
+        "Where the sequence of tokens is kept: Status (a FencedSequence in this cluster, default) or PostgreSQL (the installation's database). Can be changed once status.tokens.store is set.",
+      ),
     reserve: int32(1, 1000)
       .default(64)
       .describe(
@@ -226,6 +221,12 @@ const status = z
         ceiling: tokenField(
           "Upper bound of all issued tokens, from the sequence: a decimal string.",
         ).optional(),
+        store: z
+          .enum(stores)
+          .optional()
+          .describe(
+            "The store that issues tokens. It differs from spec.tokens.store during a change. Absent until the other store has a standby sequence.",
+          ),
       })
       .optional()
       .describe("Informational copies of values in the Lease and the token sequence."),
@@ -268,6 +269,14 @@ export const fencedResourceDefinition: Definition = {
   columns,
   spec,
   status,
+  rules: [
+    {
+      rule: "self.spec.tokens.store == oldSelf.spec.tokens.store || oldSelf.?status.?tokens.?store.hasValue()",
+      message:
+        "cannot be changed until status.tokens.store is set: configure the installation's database, upgrade its schema, and wait for the resource to become Ready",
+      fieldPath: ".spec.tokens.store",
+    },
+  ],
 };
 
 export type FencedResourceSpec = z.infer<typeof spec>;

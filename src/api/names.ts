@@ -132,6 +132,7 @@ export const conditionReasons = {
     "SequenceMissing",
     "SequenceCopied",
     "SequenceSealed",
+    "StoreChanging",
     "TokensExhausted",
     "IssuerMismatch",
     "StoreNotSupported",

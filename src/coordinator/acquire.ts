@@ -66,7 +66,7 @@ const neverGranted = async (
 ): Promise<boolean> => {
   if (known.lease.view.unclean || validTokenRange(known.lease.view) !== undefined) return false;
   const sequence = await deps.storeOf(resource)?.read(keyOf(resource));
-  if (sequence?.state === "open") return sequence.ceiling === sequence.base;
+  if (sequence?.state === "open") return !sequence.sealed && sequence.ceiling === sequence.base;
   // If the sequence is not open, reserving a token fails with the reason. An unavailable store proves nothing.
   return sequence?.state !== "unavailable";
 };

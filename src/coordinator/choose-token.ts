@@ -70,7 +70,7 @@ export const reserveToken = async (
     case "sealed":
       return notReady(
         "SequenceSealed",
-        "the token sequence was moved to another store: delete the FencedResource, and create it again with the new store in spec.tokens.store",
+        "the token sequence is moving to another store: retry, and check the TokensConsistent condition if this persists",
       );
     case "not_ready":
       return notReady(

@@ -117,7 +117,7 @@ const refuseRenewal = async (
       if (decided.reason !== "deleted") return lost(decided.reason);
       // A missing Lease or token range usually means deletion. Only a token above the sequence proves a restore.
       const sequence = await deps.storeOf(resource)?.read(keyOf(resource));
-      const restored = sequence?.state === "open" && token > sequence.ceiling;
+      const restored = sequence?.state === "open" && !sequence.sealed && token > sequence.ceiling;
       const invalid = restored
         ? await checkHigherToken(deps, resource, known, sequence.ceiling, token)
         : undefined;

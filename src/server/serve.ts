@@ -108,7 +108,7 @@ const makeStores = ({ config, client, clock, random }: Base, issuer: string) => 
   const postgres =
     central === undefined ? undefined : makePostgresStore({ database: central, issuer, clock, random });
   return {
-    storeOf: ({ store }: ResourceSpec) => (store === "Status" ? status : postgres),
+    storeOf: ({ store }: Pick<ResourceSpec, "store">) => (store === "Status" ? status : postgres),
     central,
     end: async () => central?.end(),
   };

@@ -8,7 +8,7 @@ export type ResourceKey = `${string}/${string}`;
  *
  * - `reserved`: the caller owns (base, ceiling]. The reservation is durable before it is returned.
  * - `exhausted`: no tokens remain.
- * - `sealed`: the sequence was moved to another store.
+ * - `sealed`: the other store issues the tokens, or a change of store is in progress.
  * - `not_ready`: the sequence is missing, unopened or a copy (its identity changed). The controller repairs it.
  * - `issuer_mismatch`: the sequence belongs to another cluster.
  * - `unavailable`: the store is unreachable or the outcome is unknown. Retry later: gaps between tokens are harmless.
@@ -52,4 +52,16 @@ export interface SequenceStore {
    * controller calls this.
    */
   open(resource: ResourceKey, at: Token, signal?: AbortSignal): Promise<SequenceState>;
+
+  /**
+   * Stops reservations, which makes the ceiling final. A missing sequence is created sealed, at {@link standbyCeiling}.
+   * Another cluster's sequence is unchanged, and a copy stays `copied`.
+   */
+  seal(resource: ResourceKey, signal?: AbortSignal): Promise<SequenceState>;
+
+  /** Resumes reservations above `at`, but only if the sequence is sealed with a ceiling below `at`. [R] */
+  unseal(resource: ResourceKey, at: Token, signal?: AbortSignal): Promise<SequenceState>;
 }
+
+/** Above the base of 0, so that a standby sequence is never taken as proof that no token was granted. */
+export const standbyCeiling = 1n as Token;

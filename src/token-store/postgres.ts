@@ -3,9 +3,22 @@ import { lastToken, noToken, parseToken, type Token } from "../core/token.ts";
 import type { Database, RunOptions } from "../postgres/database.ts";
 import { DatabaseError } from "../postgres/errors.ts";
 import type { Statement } from "../postgres/sql.ts";
-import { reserve, type SequenceRow, sequenceOpen, sequenceState } from "../postgres/statements/sequence.ts";
+import {
+  reserve,
+  type SequenceRow,
+  sequenceOpen,
+  sequenceStandby,
+  sequenceState,
+  sequenceUnseal,
+} from "../postgres/statements/sequence.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
-import type { Reservation, ResourceKey, SequenceState, SequenceStore } from "./port.ts";
+import {
+  type Reservation,
+  type ResourceKey,
+  type SequenceState,
+  type SequenceStore,
+  standbyCeiling,
+} from "./port.ts";
 import { toFailedReservation } from "./refusal.ts";
 
 export interface PostgresStoreDeps {
@@ -61,6 +74,9 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
     }
   };
 
+  const stateAfter = (statement: Statement<SequenceRow>, signal: AbortSignal | undefined) =>
+    catchUnavailable(async () => toSequenceState((await run(statement, { signal }))[0]), lost);
+
   return {
     reserve: (resource: ResourceKey, count, atLeast, signal) =>
       catchUnavailable<Reservation>(
@@ -80,15 +96,9 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
         },
         (message) => ({ outcome: "unavailable", message }),
       ),
-    read: (resource, signal) =>
-      catchUnavailable(
-        async () => toSequenceState((await run(sequenceState(resource), { signal }))[0]),
-        lost,
-      ),
-    open: (resource, at, signal) =>
-      catchUnavailable(
-        async () => toSequenceState((await run(sequenceOpen(resource, at, issuer), { signal }))[0]),
-        lost,
-      ),
+    read: (resource, signal) => stateAfter(sequenceState(resource), signal),
+    open: (resource, at, signal) => stateAfter(sequenceOpen(resource, at, issuer), signal),
+    seal: (resource, signal) => stateAfter(sequenceStandby(resource, standbyCeiling, issuer), signal),
+    unseal: (resource, at, signal) => stateAfter(sequenceUnseal(resource, at, issuer), signal),
   };
 };

@@ -24,7 +24,13 @@ import type { KubeClient, WriteResult } from "../kube/types.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { makeLimiters } from "../runtime/limiter.ts";
 import { type TokenBlock, nextBlock } from "./block.ts";
-import type { Reservation, ResourceKey, SequenceState, SequenceStore } from "./port.ts";
+import {
+  type Reservation,
+  type ResourceKey,
+  type SequenceState,
+  type SequenceStore,
+  standbyCeiling,
+} from "./port.ts";
 import { toFailedReservation } from "./refusal.ts";
 
 /** The state of a cached or freshly read FencedSequence. */
@@ -78,6 +84,29 @@ const catchUnavailable = async <T>(
 };
 
 const answer = (reservation: Reservation): Next => ({ kind: "answer", reservation });
+
+/** The next status of one of this cluster's sequences, or undefined to leave it unchanged. */
+type SequenceTransition = (found: SequenceState) => (TokenBlock & { sealed: boolean }) | undefined;
+
+const openAt =
+  (at: Token): SequenceTransition =>
+  (found) => {
+    if (found.state === "open") return undefined;
+    const start = found.state === "copied" ? higher(at, found.ceiling) : at;
+    return { base: start, ceiling: start, sealed: false };
+  };
+
+const seal: SequenceTransition = (found) => {
+  if (found.state === "open") return found.sealed ? undefined : { ...found, sealed: true };
+  return found.state === "copied" ? undefined : { base: noToken, ceiling: standbyCeiling, sealed: true };
+};
+
+const unsealAt =
+  (at: Token): SequenceTransition =>
+  (found) =>
+    found.state === "open" && found.sealed && found.ceiling < at
+      ? { base: found.base, ceiling: at, sealed: false }
+      : undefined;
 
 export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDeps): SequenceStore => {
   const known = new Map<ResourceKey, FencedSequence>();
@@ -169,12 +198,17 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
       signal,
     );
 
-  const open = async (resource: ResourceKey, at: Token, signal?: AbortSignal): Promise<SequenceState> => {
+  const applyTransition = async (
+    resource: ResourceKey,
+    plan: SequenceTransition,
+    signal?: AbortSignal,
+  ): Promise<SequenceState> => {
     let message = "";
     for (let round = 0; round < maxRounds; round += 1) {
       if (round > 1) await clock.sleep(random.float() * maxJitterMs, signal);
       let sequence = await fetch(resource, signal);
       if (sequence === undefined) {
+        if (plan({ state: "missing" }) === undefined) return { state: "missing" };
         const made = await make(resource, signal);
         if (made.outcome !== "ok") {
           message = made.message;
@@ -184,15 +218,15 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
         sequence = made.object;
       }
       const found = sequenceState(sequence, resource);
-      if (found.state === "open" || found.state === "unavailable") return found;
-      if (found.state === "copied" && found.issuer !== issuer) return found;
-      const start = (found.state === "copied" ? higher(at, found.ceiling) : at).toString();
+      if (found.state === "unavailable" || ("issuer" in found && found.issuer !== issuer)) return found;
+      const planned = plan(found);
+      if (planned === undefined) return found;
       const status = {
-        base: start,
-        ceiling: start,
+        base: planned.base.toString(),
+        ceiling: planned.ceiling.toString(),
         uid: sequence.metadata.uid,
         issuer,
-        sealed: false,
+        sealed: planned.sealed,
       };
       const written = await write(resource, sequence, status, signal);
       if (written.outcome === "ok") return sequenceState(written.object, resource);
@@ -201,6 +235,15 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
     }
     return { state: "unavailable", message };
   };
+
+  const transition = (resource: ResourceKey, plan: SequenceTransition, signal?: AbortSignal) =>
+    perResource.run(resource, () =>
+      catchUnavailable(
+        signal,
+        () => applyTransition(resource, plan, signal),
+        (message): SequenceState => ({ state: "unavailable", message }),
+      ),
+    );
 
   return {
     reserve: (resource, count, atLeast, signal) =>
@@ -217,14 +260,9 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
         () => read(resource, signal),
         (message) => ({ state: "unavailable", message }),
       ),
-    open: (resource, at, signal) =>
-      perResource.run(resource, () =>
-        catchUnavailable(
-          signal,
-          () => open(resource, at, signal),
-          (message) => ({ state: "unavailable", message }),
-        ),
-      ),
+    open: (resource, at, signal) => transition(resource, openAt(at), signal),
+    seal: (resource, signal) => transition(resource, seal, signal),
+    unseal: (resource, at, signal) => transition(resource, unsealAt(at), signal),
   };
 };
 

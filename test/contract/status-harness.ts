@@ -68,16 +68,6 @@ export const statusHarness = (
     issuer,
     store: (other = issuer) =>
       makeStatusStore({ client, issuer: other, clock: systemClock, random: systemRandom }),
-    async seal(resource) {
-      const sequence = await get(resource);
-      if (sequence.status === undefined) throw new Error("not opened");
-      done(
-        await client.updateStatus(fencedSequenceKind, {
-          ...sequence,
-          status: { ...sequence.status, sealed: true },
-        }),
-      );
-    },
     remove,
     async makeUnopened(resource) {
       await make(resource);

@@ -6,10 +6,6 @@ storeContract("memory", () => {
   return {
     issuer: "this-cluster",
     store: (issuer = "this-cluster") => makeMemoryStore(issuer, rows),
-    async seal(resource) {
-      const row = rows.get(resource);
-      if (row !== undefined) rows.set(resource, { ...row, sealed: true });
-    },
     async remove(resource) {
       rows.delete(resource);
     },

@@ -7,8 +7,6 @@ export interface StoreHarness {
   issuer: string;
   /** Creates an independent client, like another replica's. Pass `issuer` to act as another cluster. */
   store(issuer?: string): SequenceStore;
-  /** Seals the sequence, as when migrating to another store. */
-  seal(resource: ResourceKey): Promise<void>;
   /** Force-deletes the sequence. */
   remove(resource: ResourceKey): Promise<void>;
   /** Creates a sequence without opening it. Omit if the store does both in one step. */
@@ -164,10 +162,32 @@ export const storeContract = (name: string, harness: () => StoreHarness): void =
     test("rejects reservations on a sealed sequence despite a stale cache", async () => {
       await store.open(key, t(5));
       await store.reserve(key, 1n, noToken);
-      await h.seal(key);
+      await h.store().seal(key);
       expect(await store.reserve(key, 1n, noToken)).toEqual({ outcome: "sealed" });
       expect(await store.reserve(key, 0n, t(100))).toEqual({ outcome: "sealed" });
       expect(await store.open(key, t(100))).toMatchObject({ state: "open", sealed: true, ceiling: 6n });
+    });
+
+    test("seals a missing sequence so that it cannot be opened", async () => {
+      expect(await store.unseal(key, t(5))).toEqual({ state: "missing" });
+      await store.seal(key);
+      expect(await store.open(key, t(100))).toMatchObject({ sealed: true, base: 0n, ceiling: 1n });
+    });
+
+    test("unseals only by raising the ceiling, so a repeated request has no effect", async () => {
+      await store.open(key, t(5));
+      expect(await store.unseal(key, t(7))).toMatchObject({ sealed: false, ceiling: 5n });
+      await store.seal(key);
+      expect(await store.unseal(key, t(9))).toMatchObject({ sealed: false, base: 5n, ceiling: 9n });
+      await store.seal(key);
+      expect(await store.unseal(key, t(9))).toMatchObject({ sealed: true, ceiling: 9n });
+    });
+
+    test("neither seals nor unseals another cluster's sequence", async () => {
+      await store.open(key, t(5));
+      expect(await h.store("another-cluster").seal(key)).toMatchObject({ sealed: false });
+      await store.seal(key);
+      expect(await h.store("another-cluster").unseal(key, t(9))).toMatchObject({ sealed: true });
     });
 
     test("rejects another issuer without changing the sequence", async () => {

@@ -25,9 +25,6 @@ const lost = (kind: "unknown" | "refused", sqlstate?: string) =>
 storeContract("PostgreSQL", () => ({
   issuer: issuerName,
   store: (issuer) => storeOn((...args) => database.run(...args), issuer),
-  async seal(resource) {
-    await db.admin.query("select fenceline.sequence_seal($1, $2)", [resource, issuerName]);
-  },
   async remove(resource) {
     await db.admin.query("delete from fenceline.sequence where resource = $1", [resource]);
   },

@@ -25,7 +25,7 @@ export interface ControllerDeps extends RuntimeDeps {
   client: Pick<KubeClient, "update" | "updateStatus">;
   leases: Leases;
   /** The resource's sequence store; undefined if that kind of store is not configured. */
-  storeOf(resource: ResourceSpec): SequenceStore | undefined;
+  storeOf(resource: Pick<ResourceSpec, "store">): SequenceStore | undefined;
   boundaries: Boundaries;
   events: Pick<EventRecorder, "record">;
   /** Omitted if the installation has no database. */

@@ -14,6 +14,7 @@ import { cachedLease, type ControllerDeps } from "./context.ts";
 import { observeLease } from "./lease.ts";
 import { makeMemory, type Memory } from "./memory.ts";
 import { latest, reconcileResource } from "./reconcile.ts";
+import { prepareStandbys } from "./sequence-standby.ts";
 
 export interface Controller {
   /** Reconciles until `signal` is aborted. Resolves once running reconciles have ended, and writes nothing afterwards. */
@@ -121,7 +122,11 @@ export const makeController = (deps: ControllerDeps): Controller => {
       queue = working;
       for (const { metadata } of caches.resources.list())
         working.add(`${metadata.namespace}/${metadata.name}`);
-      await ended;
+      const onPrepared = (key: string) => {
+        getMemory(key).hasStandby = true;
+        working.add(key);
+      };
+      await Promise.all([ended, prepareStandbys(deps, onPrepared, signal)]);
       queue = undefined;
       await working.drain(signal);
       // The next leader exports this gauge.

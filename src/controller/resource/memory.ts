@@ -48,6 +48,8 @@ export interface Memory {
   checked: { findings: Findings["boundary"]; mark: Token | undefined; at: MonoTime } | undefined;
   /** The cached sequence, for stores that cannot be watched. */
   sequence: { state: SequenceState; at: MonoTime } | undefined;
+  /** The unused token store has a sealed sequence. */
+  hasStandby: boolean;
   /** Forces a boundary check in the next reconcile. */
   boundaryChanged: boolean;
   /** Observations since the last status write. */
@@ -88,6 +90,7 @@ export const makeMemory = (): Memory => ({
   access: undefined,
   checked: undefined,
   sequence: undefined,
+  hasStandby: false,
   boundaryChanged: false,
   observations: { verified: false, refusedStale: 0 },
   refused: undefined,

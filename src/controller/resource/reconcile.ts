@@ -11,11 +11,13 @@ import { countUnknownEffects } from "./effects.ts";
 import { reconcileGuarantee } from "./guarantee.ts";
 import { recordHistory } from "./history.ts";
 import { reconcileLease } from "./lease.ts";
-import { reconcileSequence } from "./sequence-apply.ts";
+import { reconcileSequence } from "./sequence.ts";
 import { reconcileStatus } from "./status-apply.ts";
 
 /** Requeue interval for unhealthy resources. No watch reports changes to a foreign Lease or a store's recovery. */
 const unhealthyRequeueMs = 30_000;
+/** Shorter, because grants stop when the Lease runs out of reserved tokens. */
+const storeChangeRequeueMs = 2_000;
 
 /** The newer of the cached and the last written object. If their uids differ, the cached one wins. */
 export const latest = (seen: FencedResource, written: FencedResource | undefined): FencedResource =>
@@ -58,6 +60,7 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     lease: boundary.lease,
     findings,
     ceiling: sequence.ceiling,
+    store: sequence.store,
     mark: boundary.mark,
     guarantee,
     events: [...sequence.events, ...boundary.events, ...events],
@@ -66,8 +69,11 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   return {
     requeueAfterMs: soonest(now, [
       ...dueAt,
+      sequence.trouble?.reason === "StoreChanging" ? after(now, storeChangeRequeueMs) : undefined,
       isUnhealthy(findings) ? after(now, unhealthyRequeueMs) : undefined,
-      memory.access?.found.kind === "ready" ? after(now, checkIntervalMs) : undefined,
+      memory.access?.found.kind === "ready" || resource.store === "PostgreSQL"
+        ? after(now, checkIntervalMs)
+        : undefined,
     ]),
   };
 };

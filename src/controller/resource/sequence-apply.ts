@@ -1,20 +1,14 @@
-/** Reconcile step 2: applies the sequence plan one action at a time. */
+/** Applies the sequence plan one action at a time. */
 import type { ResourceSpec } from "../../core/resource.ts";
 import { safetyJump } from "../../core/lease.ts";
 import type { Token } from "../../core/token.ts";
-import { sequenceName } from "../../api/names.ts";
-import { elapsed } from "../../core/time.ts";
 import { type FencedLease, keyOf, type Leases } from "../../kube/leases.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Reservation, SequenceState, SequenceStore } from "../../token-store/port.ts";
 import { raiseAbove } from "../../token-store/raise.ts";
-import { sequenceState } from "../../token-store/status.ts";
 import type { ConditionFailure } from "./conditions.ts";
-import { checkIntervalMs, type ReconcileContext } from "./context.ts";
-import { readSequenceBackup } from "./sequence-backup.ts";
 import { planSequence, type SequenceInput } from "./sequence-plan.ts";
 import type { PendingEvent } from "./events.ts";
-import { parseOptionalToken } from "./status-mirror.ts";
 
 export interface SequenceResult {
   /** The sequence's ceiling; undefined if it is unknown or the sequence is not open. */
@@ -130,66 +124,4 @@ export const applySequence = async (
     }
   }
   return ended({ reason: "StoreUnavailable", message: "the sequence keeps changing" });
-};
-
-/** A sequence in a database, cached for {@link checkIntervalMs}: {@link applySequence} reads it again before it changes it. */
-const lastRead = async (
-  { deps, resource, memory, signal }: ReconcileContext,
-  store: SequenceStore,
-): Promise<SequenceState> => {
-  const { sequence } = memory;
-  if (sequence?.state.state === "open" && elapsed(sequence.at, deps.clock.mono()) < checkIntervalMs)
-    return sequence.state;
-  const state = await store.read(keyOf(resource), signal);
-  memory.sequence = { state, at: deps.clock.mono() };
-  return state;
-};
-
-/** `mark` is the high-water mark just read from an OnGrant boundary. */
-export const reconcileSequence = async (
-  context: ReconcileContext,
-  lease: FencedLease | undefined,
-  mark: Token | undefined,
-): Promise<SequenceResult> => {
-  const { deps, object, resource, memory, restores, signal } = context;
-  const store = deps.storeOf(resource);
-  if (store === undefined)
-    return {
-      ceiling: undefined,
-      trouble: {
-        reason: "StoreNotSupported",
-        message:
-          "this installation has no database for its tokens: set database in its configuration, or use store Status",
-      },
-      lease,
-      repaired: false,
-      events: [],
-    };
-  const key = keyOf(resource);
-  const cachedSequence =
-    resource.store === "Status"
-      ? sequenceState(deps.caches.sequences.get({ name: sequenceName(key) }), key)
-      : await lastRead(context, store);
-  const { tokens } = object.status ?? {};
-  const result = await applySequence(
-    deps,
-    store,
-    resource,
-    {
-      issuer: deps.issuer,
-      floor: resource.floor,
-      lease,
-      mirrored: {
-        granted: parseOptionalToken(tokens?.granted),
-        ceiling: parseOptionalToken(tokens?.ceiling),
-      },
-      mark,
-      backup: readSequenceBackup(object),
-      restored: memory.repaired < restores ? memory.highest : undefined,
-    },
-    cachedSequence,
-    signal,
-  );
-  if (result.repaired) memory.repaired = restores;
-  return result;
 };

@@ -119,7 +119,7 @@ const planByState = (input: SequenceInput): SequencePlan => {
       if (sequence.sealed)
         return stuck(
           "SequenceSealed",
-          "the sequence was moved to another store: delete the FencedResource, and create it again with the new store in spec.tokens.store",
+          "the sequence is sealed, and moving it back requires the other store: set database in the controller's configuration",
         );
       return planOpen(input, sequence.ceiling);
   }

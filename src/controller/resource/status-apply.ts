@@ -81,7 +81,10 @@ const record = ({ deps, object, memory }: ReconcileContext, events: readonly Pen
 };
 
 /** The findings and events of the previous reconcile steps. */
-export type ReconcileOutcome = Pick<StatusInput, "lease" | "findings" | "ceiling" | "mark" | "guarantee"> & {
+export type ReconcileOutcome = Pick<
+  StatusInput,
+  "lease" | "findings" | "ceiling" | "store" | "mark" | "guarantee"
+> & {
   events: readonly PendingEvent[];
 };
 

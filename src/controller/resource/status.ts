@@ -4,6 +4,7 @@ import { listTransfers } from "../../api/history.ts";
 import type { Guarantee } from "../../core/resource.ts";
 import { noToken, type Token } from "../../core/token.ts";
 import type { FencedLease } from "../../kube/leases.ts";
+import type { StoreName } from "../../token-store/change.ts";
 import { buildConditions, type Findings } from "./conditions.ts";
 import {
   holderMirror,
@@ -26,6 +27,8 @@ export interface StatusInput {
   expired: boolean;
   names: Names;
   ceiling: Token | undefined;
+  /** The store that issues tokens; undefined keeps the last value. */
+  store?: StoreName | undefined;
   mark: Token | undefined;
   /** The user and reason of each force-release, by holder. */
   forcedBy: Names;
@@ -74,7 +77,10 @@ export const buildStatus = (found: StatusInput): StatusResult => {
     waitersByReplica: Object.keys(byReplica).length === 0 ? undefined : byReplica,
     transfers: all.slice(-10),
     earlierTransfers: all.length > 10 ? all.slice(0, -10) : undefined,
-    tokens: tokensMirror(before?.tokens, lease, found.ceiling),
+    tokens: omitUndefined({
+      ...tokensMirror(before?.tokens, lease, found.ceiling),
+      store: found.store ?? before?.tokens?.store,
+    }),
     boundary: Object.keys(boundary).length === 0 ? undefined : boundary,
     conditions: buildConditions(
       before?.conditions ?? [],

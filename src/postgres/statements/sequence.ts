@@ -33,3 +33,17 @@ export const sequenceOpen = (resource: string, at: Token, issuer: string): State
     from fenceline.sequence_open(${resource}, ${at}, ${issuer})`,
   row: sequenceRow,
 });
+
+/** Seals the sequence, creating it with the ceiling `at` if it is missing. */
+export const sequenceStandby = (resource: string, at: Token, issuer: string): Statement<SequenceRow> => ({
+  text: sql`select base::text, ceiling::text, sealed, issuer, copied
+    from fenceline.sequence_standby(${resource}, ${at}, ${issuer})`,
+  row: sequenceRow,
+});
+
+/** Unseals the sequence if its ceiling is below `at`. */
+export const sequenceUnseal = (resource: string, at: Token, issuer: string): Statement<SequenceRow> => ({
+  text: sql`select base::text, ceiling::text, sealed, issuer, copied
+    from fenceline.sequence_unseal(${resource}, ${at}, ${issuer})`,
+  row: sequenceRow,
+});

@@ -199,10 +199,10 @@ describe("rejected on update", () => {
     expect(await expectRejection(patch({ tokens: null }))).toContain(message);
   });
 
-  test("changing the token store", async () => {
+  test("changing the token store without a standby sequence", async () => {
     await create({});
     expect(await expectRejection(patch({ tokens: { store: "PostgreSQL" } }))).toContain(
-      'spec.tokens.store: Invalid value: "PostgreSQL": cannot be changed: create a new FencedResource with the other store',
+      "cannot be changed until status.tokens.store is set",
     );
   });
 

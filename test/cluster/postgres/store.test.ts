@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
 import { heldBy } from "../../support/fenceline/caller.ts";
+import { createMovableResource, eventually, startLoad } from "./store-load.ts";
 import { type Guarded, type Resource, startWorld, type World } from "./support.ts";
 
 let world: World;
@@ -127,5 +128,36 @@ describe("PostgreSQL token store", { timeout: 150_000 }, () => {
       });
     const caller = await world.caller(guarded.namespace);
     expect((await caller.acquire(guarded.resource)).status).not.toBe(200);
+  });
+});
+
+describe("changing the token store", { timeout: 150_000 }, () => {
+  it("keeps the holder, reports a blocked step, and moves back under load", async () => {
+    const { resource, namespace, setStore, awaitStore } = await createMovableResource(world, 600);
+    const caller = await world.caller(namespace);
+    const held = heldBy(await caller.acquire(resource, { waitMs: 20_000 }));
+    await world.sql("revoke execute on function fenceline.sequence_unseal from fenceline_issuer");
+    try {
+      await setStore("PostgreSQL");
+      await expect
+        .poll(() => world.condition(resource, "TokensConsistent"), eventually)
+        .toMatchObject({
+          reason: "StoreChanging",
+          message: expect.stringContaining("step 2 of 2, opening PostgreSQL"),
+        });
+      expect(await caller.renew(resource, held)).toMatchObject({ status: 200 });
+    } finally {
+      await world.sql("grant execute on function fenceline.sequence_unseal to fenceline_issuer");
+    }
+    await awaitStore("PostgreSQL");
+    expect(await caller.renew(resource, held)).toMatchObject({ status: 200 });
+    await caller.release(resource, held);
+    await using load = startLoad(resource, [caller]);
+    await load.expectProgress();
+    await setStore("Status");
+    await awaitStore("Status");
+    const final = await ceiling(resource);
+    await load.expectProgress();
+    expect(await ceiling(resource)).toBe(final);
   });
 });

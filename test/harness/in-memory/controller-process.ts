@@ -86,7 +86,7 @@ export const startProcess = (options: ProcessOptions) => {
     },
   });
   const store = makeStatusStore({ client, issuer, clock, random });
-  const storeOf = (spec: ResourceSpec) => (spec.store === "Status" ? store : undefined);
+  const storeOf = (spec: Pick<ResourceSpec, "store">) => (spec.store === "Status" ? store : undefined);
   const shared = { leases: makeLeases(client), storeOf, boundaries, clock, random, log, metrics };
   const controller = makeController({
     ...shared,

@@ -1,6 +1,6 @@
-import type { Token } from "../../../src/core/token.ts";
+import { noToken, type Token } from "../../../src/core/token.ts";
 import { nextBlock } from "../../../src/token-store/block.ts";
-import type { ResourceKey, SequenceStore } from "../../../src/token-store/port.ts";
+import { type ResourceKey, type SequenceStore, standbyCeiling } from "../../../src/token-store/port.ts";
 
 interface MemorySequence {
   base: Token;
@@ -31,6 +31,22 @@ export const makeMemoryStore = (issuer: string, rows: MemoryRows = new Map()): S
 
   async open(resource, at) {
     const row = rows.get(resource) ?? { base: at, ceiling: at, issuer, sealed: false };
+    rows.set(resource, row);
+    return { state: "open", ...row };
+  },
+
+  async seal(resource) {
+    const found = rows.get(resource) ?? { base: noToken, ceiling: standbyCeiling, issuer, sealed: true };
+    const row = found.issuer === issuer ? { ...found, sealed: true } : found;
+    rows.set(resource, row);
+    return { state: "open", ...row };
+  },
+
+  async unseal(resource, at) {
+    const found = rows.get(resource);
+    if (found === undefined) return { state: "missing" };
+    const applies = found.issuer === issuer && found.sealed && found.ceiling < at;
+    const row = applies ? { ...found, ceiling: at, sealed: false } : found;
     rows.set(resource, row);
     return { state: "open", ...row };
   },

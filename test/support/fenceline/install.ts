@@ -89,6 +89,8 @@ export interface ControllerOptions {
   certificate?: Certificate;
   /** Configuration that extends or overrides the test defaults. */
   config?: object;
+  /** Path of another build's `bin/fenceline.js`. */
+  program?: string;
 }
 
 /** A running controller process. */
@@ -150,10 +152,14 @@ export const startController = async (
     ...options.config,
   };
   await writeFile(file("config.yaml"), JSON.stringify(config));
-  const child = spawn(process.execPath, [fenceline, "controller", "--config", file("config.yaml")], {
-    env: childEnvironment(),
-    stdio: ["ignore", "ignore", "pipe"],
-  });
+  const child = spawn(
+    process.execPath,
+    [options.program ?? fenceline, "controller", "--config", file("config.yaml")],
+    {
+      env: childEnvironment(),
+      stdio: ["ignore", "ignore", "pipe"],
+    },
+  );
   const log: string[] = [];
   createInterface({ input: child.stderr }).on("line", (line) => log.push(line));
   const exited = once(child, "exit");

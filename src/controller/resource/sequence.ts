@@ -1,0 +1,134 @@
+/** Reconcile step 2: completes any change of token store, then makes the sequence consistent. */
+import { sequenceName } from "../../api/names.ts";
+import { elapsed } from "../../core/time.ts";
+import { higher, noToken, type Token } from "../../core/token.ts";
+import { type FencedLease, keyOf } from "../../kube/leases.ts";
+import { changeStore, otherStore, sealedCeiling, type StoreName } from "../../token-store/change.ts";
+import type { SequenceState, SequenceStore } from "../../token-store/port.ts";
+import { sequenceState } from "../../token-store/status.ts";
+import { checkIntervalMs, type ReconcileContext } from "./context.ts";
+import type { PendingEvent } from "./events.ts";
+import { applySequence, type SequenceResult } from "./sequence-apply.ts";
+import { readSequenceBackup } from "./sequence-backup.ts";
+import { parseOptionalToken } from "./status-mirror.ts";
+
+/** `store` is set if that store issues tokens and the other one is sealed. */
+type ReconciledSequence = SequenceResult & { store?: StoreName };
+
+/** Lower bounds for the sequence. `known` is the ceiling of the other store. */
+interface SequenceBounds {
+  lease: FencedLease | undefined;
+  mark: Token | undefined;
+  known?: Token | undefined;
+}
+
+/** A sequence in a database, cached for {@link checkIntervalMs}: {@link applySequence} reads it again before it changes it. */
+const lastRead = async (
+  { deps, resource, memory, signal }: ReconcileContext,
+  store: SequenceStore,
+): Promise<SequenceState> => {
+  const { sequence } = memory;
+  if (sequence?.state.state === "open" && elapsed(sequence.at, deps.clock.mono()) < checkIntervalMs)
+    return sequence.state;
+  const state = await store.read(keyOf(resource), signal);
+  memory.sequence = { state, at: deps.clock.mono() };
+  return state;
+};
+
+const makeConsistent = async (
+  { deps, object, resource, memory, restores, signal }: ReconcileContext,
+  store: SequenceStore,
+  cachedSequence: SequenceState,
+  { lease, mark, known }: SequenceBounds,
+): Promise<SequenceResult> => {
+  const { tokens } = object.status ?? {};
+  const ceiling = parseOptionalToken(tokens?.ceiling);
+  const result = await applySequence(
+    deps,
+    store,
+    resource,
+    {
+      issuer: deps.issuer,
+      floor: resource.floor,
+      lease,
+      mirrored: {
+        granted: parseOptionalToken(tokens?.granted),
+        ceiling: known === undefined ? ceiling : higher(known, ceiling ?? noToken),
+      },
+      mark,
+      backup: readSequenceBackup(object),
+      restored: memory.repaired < restores ? memory.highest : undefined,
+    },
+    cachedSequence,
+    signal,
+  );
+  if (result.repaired) memory.repaired = restores;
+  return result;
+};
+
+const reconcileStoreChange = async (
+  context: ReconcileContext,
+  stores: Record<StoreName, SequenceStore>,
+  bounds: SequenceBounds,
+): Promise<ReconciledSequence> => {
+  const { deps, resource, memory, signal } = context;
+  const target = resource.store;
+  const events: PendingEvent[] = [];
+  let { lease } = bounds;
+  memory.sequence = undefined;
+  const repair = async (store: StoreName, state: SequenceState, known: Token | undefined) => {
+    const result = await makeConsistent(context, stores[store], state, { ...bounds, lease, known });
+    events.push(...result.events);
+    lease = result.lease;
+    return result.trouble?.reason === "SequenceSealed" ? undefined : result.trouble?.message;
+  };
+  const change = await changeStore(
+    { resource: keyOf(resource), target, stores, issuer: deps.issuer, repair },
+    signal,
+  );
+  if (change.outcome === "pending") {
+    const message = `the sequence is moving from ${otherStore(target)} to ${target}: ${change.message}`;
+    return {
+      ceiling: undefined,
+      trouble: { reason: "StoreChanging", message },
+      lease,
+      repaired: false,
+      events,
+    };
+  }
+  const result = await makeConsistent(context, stores[target], change.sequence, { ...bounds, lease });
+  return { ...result, events: [...events, ...result.events], store: target };
+};
+
+/** `mark` is the high-water mark just read from an OnGrant boundary. */
+export const reconcileSequence = async (
+  context: ReconcileContext,
+  lease: FencedLease | undefined,
+  mark: Token | undefined,
+): Promise<ReconciledSequence> => {
+  const { deps, object, resource, memory } = context;
+  const store = deps.storeOf(resource);
+  const previous = object.status?.tokens?.store ?? resource.store;
+  if (store === undefined || deps.storeOf({ store: previous }) === undefined)
+    return {
+      ceiling: undefined,
+      trouble: {
+        reason: "StoreNotSupported",
+        message:
+          "this installation has no database for its tokens: set database in its configuration, or use store Status",
+      },
+      lease,
+      repaired: false,
+      events: [],
+    };
+  const key = keyOf(resource);
+  const cachedSequence =
+    resource.store === "Status"
+      ? sequenceState(deps.caches.sequences.get({ name: sequenceName(key) }), key)
+      : await lastRead(context, store);
+  const [status, postgres] = [deps.storeOf({ store: "Status" }), deps.storeOf({ store: "PostgreSQL" })];
+  if (status && postgres && (previous !== resource.store || sealedCeiling(cachedSequence) !== undefined))
+    return reconcileStoreChange(context, { Status: status, PostgreSQL: postgres }, { lease, mark });
+  const result = await makeConsistent(context, store, cachedSequence, { lease, mark });
+  return memory.hasStandby ? { ...result, store: resource.store } : result;
+};
