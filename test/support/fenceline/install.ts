@@ -15,7 +15,7 @@ import { until } from "../../harness/local-cluster/process.ts";
 import { type Certificate, makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
-const fenceline = path.join(root, "bin/fenceline.js");
+export const fenceline = path.join(root, "bin/fenceline.js");
 
 /** Applies the CRDs, policies and roles, and waits until they take effect. */
 export const install = async (cluster: Cluster): Promise<void> => {
@@ -53,7 +53,7 @@ const arePoliciesEnforced = async (cluster: Cluster): Promise<boolean> => {
 };
 
 /** Writes a kubeconfig for a service account and returns its path. `through` can point it at a fault proxy. */
-const accountKubeconfig = async (
+export const accountKubeconfig = async (
   cluster: Cluster,
   account: { namespace: string; sa: string },
   through: { server?: string; caFile?: string } = {},
@@ -90,7 +90,7 @@ export interface ControllerOptions {
   /** Configuration that extends or overrides the test defaults. */
   config?: object;
   /** Path of another build's `bin/fenceline.js`. */
-  program?: string;
+  program?: string | undefined;
 }
 
 /** A running controller process. */

@@ -1,0 +1,151 @@
+/**
+ * Measures many idle resources: the time until all are Ready against the bare API writes that this takes, the leader's
+ * memory, and `fenceline get -A` against kubectl.
+ *
+ *     node test/bench/scale/main.ts [--resources 1000,10000] [--program bin/fenceline.js]
+ */
+import { execFile } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs, promisify } from "node:util";
+import { parseFencedResource } from "../../../src/api/fenced-resource.ts";
+import { apiVersion, sequenceName, systemAccount, systemNamespace } from "../../../src/api/names.ts";
+import { fencedResourceKind, fencedSequenceKind, leaseKind } from "../../../src/kube/kinds.ts";
+import { emptyLease } from "../../../src/kube/leases.ts";
+import { startApi } from "../../harness/local-cluster/api.ts";
+import { accountKubeconfig, fenceline, install, startController } from "../../support/fenceline/install.ts";
+import { connectClient, written } from "../cluster.ts";
+import { cpuSeconds, quantile, table } from "../support.ts";
+
+const { values } = parseArgs({
+  options: {
+    resources: { type: "string", default: "1000,10000" },
+    program: { type: "string", default: fenceline },
+  },
+});
+const { program } = values;
+const namespace = "default";
+const concurrency = 16;
+
+const timed = async (run: () => Promise<unknown>): Promise<number> => {
+  const started = performance.now();
+  await run();
+  return (performance.now() - started) / 1000;
+};
+
+const forEachName = (from: number, to: number, run: (name: string) => Promise<unknown>) =>
+  Promise.all(
+    Array.from({ length: concurrency }, async (_, lane) => {
+      for (let index = from + lane; index < to; index += concurrency) await run(`r${index}`);
+    }),
+  );
+
+// The baseline has a cluster of its own, where no controller reacts to its writes.
+await using lab = await startApi();
+await using bareLab = await startApi();
+await Promise.all([install(lab), install(bareLab)]);
+await using admin = connectClient(lab.kubeconfig);
+await using bareAdmin = connectClient(bareLab.kubeconfig);
+await using bare = connectClient(
+  await accountKubeconfig(bareLab, { namespace: systemNamespace, sa: systemAccount }),
+);
+await using cleanup = new AsyncDisposableStack();
+const controller = await startController(lab, { program });
+cleanup.defer(() => controller.kill());
+const pid = controller.child.pid ?? 0;
+const rssMiB = () => Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024;
+
+const create = async (client: typeof admin, name: string) =>
+  parseFencedResource(
+    await client.post(`/apis/${apiVersion}/namespaces/${namespace}/fencedresources`, {
+      apiVersion,
+      kind: "FencedResource",
+      metadata: { name },
+    }),
+  );
+
+/** Waits for this many successful writes. Listing the resources instead would load the API server. */
+const untilWrites = async (verb: string, resource: string, count: number): Promise<void> => {
+  const series = new RegExp(`verb="${verb}",resource="${resource}",code="200"\\} (\\d+)`);
+  for (let poll = 0; poll < 3_600; poll += 1) {
+    const metrics = await (await fetch(`${controller.ops}/metrics`)).text();
+    if (Number(series.exec(metrics)?.[1]) >= count) return;
+    await sleep(250);
+  }
+  throw new Error(`the controller did not ${verb} ${count} ${resource}`);
+};
+
+await create(admin, "first");
+await untilWrites("patch", "fencedresources", 1);
+const status = (await admin.list(fencedResourceKind, {})).items[0]?.status;
+const idleMiB = rssMiB();
+
+/** The five writes that make one resource Ready. */
+const writeBare = async (name: string) => {
+  const object = await create(bareAdmin, name);
+  written(await bare.create(leaseKind, emptyLease({ namespace, name })));
+  const resource = `${namespace}/${name}` as const;
+  const draft = {
+    apiVersion,
+    kind: "FencedSequence",
+    metadata: { name: sequenceName(resource) },
+    spec: { resource },
+  };
+  const sequence = written(await bare.create(fencedSequenceKind, draft));
+  const opened = { base: "0", ceiling: "0", uid: sequence.metadata.uid, issuer: "bench", sealed: false };
+  written(await bare.updateStatus(fencedSequenceKind, { ...sequence, status: opened }));
+  written(await bare.updateStatus(fencedResourceKind, { ...object, status }));
+};
+
+const compareListing = async (count: number): Promise<[number, number]> => {
+  const list = async (command: string, ...args: string[]) => {
+    const { stdout } = await promisify(execFile)(command, [...args, "-A", "--kubeconfig", lab.kubeconfig], {
+      maxBuffer: 2 ** 28,
+    });
+    if (stdout.match(/ True /g)?.length !== count)
+      throw new Error(`${command} does not list ${count} Ready resources`);
+  };
+  const [ours, theirs]: [number[], number[]] = [[], []];
+  for (let turn = 0; turn < 3; turn += 1) {
+    ours.push(await timed(() => list(process.execPath, program, "get")));
+    theirs.push(await timed(() => list(lab.access.kubectl, "get", "fr", `--cache-dir=${lab.access.cache}`)));
+  }
+  return [quantile(ours, 0.5), quantile(theirs, 0.5)];
+};
+
+const against = (ours: number, theirs: number) =>
+  `${ours.toFixed(1)} s / ${theirs.toFixed(1)} s = ${(ours / theirs).toFixed(2)}`;
+const rows: string[][] = [];
+const total = { resources: 0, ready: 0, bare: 0 };
+for (const size of values.resources.split(",").map(Number)) {
+  const from = total.resources;
+  total.bare += await timed(() => forEachName(from, size, writeBare));
+  total.ready += await timed(async () => {
+    await forEachName(from, size, (name) => create(admin, name));
+    await untilWrites("update", "fencedresources/status", size + 1);
+  });
+  total.resources = size;
+  const readyMiB = rssMiB();
+  // The backup annotations follow in the background, and must not overlap with the next measurement.
+  await untilWrites("patch", "fencedresources", size + 1);
+  const listing = await compareListing(size + 1);
+  rows.push([
+    String(size),
+    against(total.ready, total.bare),
+    `${cpuSeconds(pid).toFixed(1)} s`,
+    [idleMiB, readyMiB, rssMiB()].map((each) => each.toFixed(0)).join(", "),
+    (((rssMiB() - idleMiB) * 1000) / size).toFixed(1),
+    against(...listing),
+  ]);
+}
+table(
+  [
+    "resources",
+    "Ready / bare writes",
+    "leader CPU",
+    "RSS MiB: empty, Ready, later",
+    "per 1,000",
+    "get / kubectl",
+  ],
+  rows,
+);
