@@ -147,10 +147,7 @@ spec:
                   properties:
                     store:
                       default: Status
-                      description: "Where the sequence of tokens is kept: Status (a FencedSequence in this cluster, default) or PostgreSQL (the installation's database). Cannot be changed later."
-                      x-kubernetes-validations:
-                        - rule: self == oldSelf
-                          message: "cannot be changed: create a new FencedResource with the other store"
+                      description: "Where the sequence of tokens is kept: Status (a FencedSequence in this cluster, default) or PostgreSQL (the installation's database). Can be changed once status.tokens.store is set."
                       type: string
                       enum:
                         - Status
@@ -635,6 +632,12 @@ spec:
                       x-kubernetes-validations:
                         - rule: size(self) < 19 || self <= '9223372036854775807'
                           message: must not exceed the maximum token, 9223372036854775807
+                    store:
+                      description: The store that issues tokens. It differs from spec.tokens.store during a change. Absent until the other store has a standby sequence.
+                      type: string
+                      enum:
+                        - Status
+                        - PostgreSQL
                 boundary:
                   description: Last observed state of the boundary.
                   type: object
@@ -700,3 +703,7 @@ spec:
                       - message
                     description: A status condition.
               description: "Observed state. Written only by Fenceline, and informational: the Lease determines ownership."
+          x-kubernetes-validations:
+            - rule: self.spec.tokens.store == oldSelf.spec.tokens.store || oldSelf.?status.?tokens.?store.hasValue()
+              message: "cannot be changed until status.tokens.store is set: configure the installation's database, upgrade its schema, and wait for the resource to become Ready"
+              fieldPath: .spec.tokens.store

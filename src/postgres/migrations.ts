@@ -87,6 +87,7 @@ export const migrations: readonly Migration[] = [
     name: "connection tokens, roles, audit mode and keys",
     breaking: false,
     statements: [
+      statement(5, "sequence_standby", "sequence_unseal"),
       statement(5, "gate", "policy"),
       statement(5, "advance", "reopen", "take_over", "configure", "add_resource"),
       statement(5, "database_id", "fences_role", "exempt", "writers", "configure_policy"),
