@@ -12,7 +12,7 @@ import type { EffectFlags, ProbeFlags } from "./commands/effects.ts";
 import { declareExec, type ExecFlags } from "./exec/flags.ts";
 import type { GetFlags } from "./commands/get.ts";
 import type { HistoryFlags } from "./commands/history.ts";
-import type { GuardFlags } from "./commands/guard.ts";
+import type { GuardFlags } from "./commands/guard-flags.ts";
 import type { ReleaseFlags } from "./commands/release.ts";
 import type { DecisionFlags, TaskFlags } from "./commands/tasks.ts";
 
@@ -368,8 +368,18 @@ const guardOptions = (command: Command, description: string): Command =>
   databaseOptions(command.description(description))
     .option("--table <[schema.]table...>", "tables to guard; may be repeated")
     .option("--resource <ns/name>", "resource whose fencing token the tables require")
-    .option("--mode <mode>", "Hold: any number of writes per token; Once: one write per token", "Hold")
-    .option("--advance <when>", "when the high-water mark advances: OnGrant or OnFirstWrite", "OnGrant");
+    .option(
+      "--mode <mode>",
+      "Hold: any number of writes per token; Once: one write per token (default: unchanged, at first Hold)",
+    )
+    .option(
+      "--advance <when>",
+      "when the high-water mark advances: OnGrant or OnFirstWrite (default: unchanged, at first OnGrant)",
+    )
+    .option(
+      "--lock-timeout <seconds>",
+      "how long install and remove --table retry a blocked lock (default: 10)",
+    );
 
 const coordinatorOptions = (
   command: Command,

@@ -96,8 +96,9 @@ const maxQuotedLength = 300;
 
 const describeServerError = (code: string, quoted: string): string => {
   // A standby returns 55000 as well.
-  if (code === "55000" && / is guarded for \S+ already$/.test(quoted))
-    return "the table is guarded for another resource already: use that resource, or remove the guard first";
+  const [, other] = / is guarded for (\S+) already$/.exec(quoted) ?? [];
+  if (code === "55000" && other !== undefined)
+    return `the table is guarded for another resource, ${other}: use that resource, or run fenceline guard remove --table first`;
   return known[code] ?? (mayQuoteData.test(code) ? "the statement was rejected; see the server log" : quoted);
 };
 

@@ -4,6 +4,7 @@ import { z } from "zod";
 import { messageOf } from "../core/message.ts";
 import type { Database, Session } from "./database.ts";
 import { DatabaseError, databaseError } from "./errors.ts";
+import { type BlockingLock, defaultLockTimeoutMs, tableLock, withLocks } from "./locks.ts";
 import { type Migration, migrations } from "./migrations.ts";
 import { createDdlGuard, dropDdlGuard } from "./schema/ddl-guard.ts";
 import { changedFunction, changedFunctions, restoreFunctionSql, versionComment } from "./schema/functions.ts";
@@ -38,6 +39,7 @@ export class AdministratorNeeded extends SchemaError {
 const createRoles = sqlFile("schema/roles");
 const ownSchema = sqlFile("schema/ownership");
 const trial = sqlFile("schema/trial");
+const allowBackup = sqlFile("schema/backup");
 const release = sqlFile("schema/release");
 /** SQLSTATE raised when the guard returns unexpected results in the self-test. */
 const selfTestFailed = "FNC11";
@@ -69,7 +71,8 @@ export const installation = (known: readonly Migration[] = migrations): string[]
   ...known.flatMap((migration) => [...migration.statements, recordMigration(migration)]),
   trial,
   "reset role",
-  createDdlGuard,
+  createDdlGuard(known.length),
+  allowBackup,
 ];
 
 /** Returns the pending migrations. @throws SchemaError if the installed schema is incompatible. */
@@ -142,11 +145,27 @@ const assertTablesExist = async (
     );
 };
 
+/** Locks the tables that a migration may alter, and takes over those that the DDL guard's superuser owns. */
+const prepareUpgrade = async (
+  session: Session,
+  take: (lock: BlockingLock) => Promise<void>,
+): Promise<void> => {
+  await session("reset role");
+  const tables = await session(`select c.oid::regclass::text as name from pg_class c
+    where c.relnamespace = 'fenceline'::regnamespace and c.relname in ('guarded', 'mark', 'policy') order by 1`);
+  for (const { name } of z.array(z.object({ name: z.string() })).parse(tables)) {
+    await take(tableLock(name, "access exclusive"));
+    await session(`alter table ${name} owner to fenceline_owner`);
+  }
+  await session("set local role fenceline_owner");
+};
+
 /** Migrates and repairs tables and functions, then runs the self-test. Returns the applied versions. */
 const applyMigrations = async (
   session: Session,
   where: string,
   known: readonly Migration[],
+  take: (lock: BlockingLock) => Promise<void>,
 ): Promise<number[]> => {
   const due = await findPendingMigrations(session, where, known);
   const made = known.filter((migration) => !due.includes(migration));
@@ -162,6 +181,7 @@ const applyMigrations = async (
       `${where}: a superuser installed the guard, so this role cannot change it: run fenceline guard install as a superuser`,
     );
   }
+  if (due.length > 0) await prepareUpgrade(session, take);
   // Restore the installed version's definitions first, because the next migration builds on them.
   for (const change of broken) await session(restoreFunctionSql(known, change));
   const applied: number[] = [];
@@ -184,21 +204,29 @@ const applyMigrations = async (
  * everything back. Requires a superuser, or a role with CREATE on the database that has the guard's roles or can create
  * them. Returns the applied versions.
  */
-export const migrate = (database: Database, known: readonly Migration[] = migrations): Promise<number[]> =>
+export const migrate = (
+  database: Database,
+  known: readonly Migration[] = migrations,
+  timeoutMs = defaultLockTimeoutMs,
+): Promise<number[]> =>
   database.session(
     async (session) => {
-      await session("begin isolation level read committed");
+      await session("begin isolation level read committed; set local jit = off");
       await session(`set local lock_timeout = '30s'; select pg_advisory_xact_lock(${gateClass}, 0)`);
       await makeRoles(session, database.where);
-      await session(ownSchema);
-      await session(createMigrationTable);
-      const applied = await applyMigrations(session, database.where, known);
-      await session("reset role");
-      await session(createDdlGuard);
+      const applied = await withLocks(session, { where: database.where, timeoutMs }, async (take) => {
+        await session(ownSchema);
+        await session(createMigrationTable);
+        const versions = await applyMigrations(session, database.where, known, take);
+        await session("reset role");
+        await session(createDdlGuard(known.length));
+        await session(allowBackup);
+        return versions;
+      });
       await session("commit");
       return applied;
     },
-    { withinMs: 60_000 },
+    { withinMs: timeoutMs + 60_000 },
   );
 
 /** Unguards the caller's own tables when a superuser owns the schema. */

@@ -176,7 +176,8 @@ test.for(ownerBypasses)("$name is detected and closed, or rejected by the DDL gu
   const found = await opened(bypass);
   expect(open(found.plain)).toEqual(bypass.reportedKinds);
   expect(found.plain.found).toContainEqual(expect.objectContaining({ kind: "ddl", state: "warning" }));
-  expect(open(found.kept)).toEqual(bypass.blockedByDdlGuard ? ["42501"] : bypass.reportedKinds);
+  const allowed = bypass.guardedByDdlGuard ? ["FNC02"] : bypass.reportedKinds;
+  expect(open(found.kept)).toEqual(bypass.blockedByDdlGuard ? ["42501"] : allowed);
   expect([found.plain.left, found.kept.left]).toEqual([[], []]);
 });
 

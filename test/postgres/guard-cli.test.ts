@@ -116,6 +116,7 @@ describe("fenceline guard", () => {
       door: "worker app can act as the owner of public.orders",
       state: "open",
       closeWith: "revoke keeper from app",
+      consequence: expect.stringContaining("run migrations with another login role"),
     });
     await admin("revoke keeper from app");
     expect(await guard("verify", ...orders)).toMatchObject({ code: 0 });
@@ -257,7 +258,10 @@ describe("fenceline guard", () => {
     const view = await guard("install", "--table", "open_orders", "--resource", "shop/orders");
     expect(view).toMatchObject({ code: 1, stderr: expect.stringContaining("only an ordinary table") });
     const other = await guard("install", "--table", "orders", "--resource", "shop/others");
-    expect(other).toMatchObject({ code: 1, stderr: expect.stringContaining("guarded for another resource") });
+    expect(other).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("guarded for another resource, shop/orders:"),
+    });
   });
 
   test("parses table names by SQL rules", async () => {

@@ -43,6 +43,15 @@ const table = async (columns = "id int, v text") => {
 const listBypasses = async (resource: string, wanted: Parameters<typeof findBypasses>[2] = []) =>
   (await findBypasses(issuer, resource, wanted)).filter(({ kind }) => kind !== "storage");
 
+/** The planner evaluates an index predicate, which is the only code of an owner that the probe still runs. */
+const hookIntoProbe = (text: string, body: string, security = "invoker") =>
+  db.admin.query(`create or replace function shop.hook_${tables}() returns void language plpgsql security ${security} as $$ ${body} $$;
+    create or replace function shop.planned_${tables}() returns boolean immutable language plpgsql as $$ begin
+      if session_user = 'issuer' then perform shop.hook_${tables}(); end if;
+      return true;
+    end $$;
+    create index on ${text} (id) where shop.planned_${tables}()`);
+
 const refusal = async (statement: Promise<unknown>) => {
   const error: unknown = await statement.catch((reason: unknown) => reason);
   return error instanceof Error && "sqlstate" in error ? error.sqlstate : error;
@@ -87,17 +96,18 @@ describe("guarding as the table owner", () => {
     expect((await issuer.run(probe(resource))).some(refuses)).toBe(false);
   });
 
-  test("an owner's trigger gains no Fenceline privileges during the probe", async () => {
+  test("an owner's function gains no Fenceline privileges during the probe", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
-    await db.admin.query(`create function shop.spy_${tables}() returns trigger language plpgsql as $$
-      begin
+    await hookIntoProbe(
+      text,
+      `begin
         perform from fenceline.mark;
         raise exception using errcode = 'SPY01';
-      exception when insufficient_privilege then return null;
-      end $$;
-      create trigger spy before update on ${text} for each statement execute function shop.spy_${tables}()`);
+      exception when insufficient_privilege then null;
+      end`,
+    );
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
     const { rows } = await db.admin.query(`select r.rolname from pg_roles r
       where r.rolname <> 'fenceline_prober' and pg_has_role('fenceline_prober', r.oid, 'MEMBER')`);
@@ -114,7 +124,7 @@ describe("guarding as the table owner", () => {
     }
   });
 
-  test("the probe needs privileges for row security policies but not for column defaults", async () => {
+  test("the probe needs no privileges for row security policies or column defaults", async () => {
     const { name, text, resource } = await table("id int");
     await db.admin.query(`create function shop.own_${tables}() returns int language sql as 'select 1';
       revoke execute on function shop.own_${tables}() from public;
@@ -123,27 +133,25 @@ describe("guarding as the table owner", () => {
       create policy members on ${text} using (id in (select m.id from shop.members m))`);
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
-    // The owner's triggers run with the probe's privileges, so the probe must not bypass row security.
-    expect(await issuer.run(probe(resource))).toMatchObject([{ current: "42501" }]);
-    await db.admin.query("grant select on shop.members to fenceline_prober");
+    expect((await issuer.run(probe(resource))).map(refuses)).toEqual([true]);
+    await db.admin.query(`alter table ${text} disable row level security`);
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
   });
 
-  test("a trigger fired by the probe leaves no lock in the issuer's session, even if it fails", async () => {
+  test("a function run by the probe leaves no lock in the issuer's session, even if it fails", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
     const client = await db.as("issuer");
-    for (const [index, end] of ["return null", "assert false", "raise query_canceled"].entries()) {
-      const hook = `shop.hook_${tables}_${index}`;
-      await db.admin.query(`create function ${hook}() returns trigger language plpgsql as $$
-        begin perform pg_advisory_lock(${gateClass}, hashtext('shop/other')); ${end}; end $$;
-        create trigger hook before update on ${text} for each statement execute function ${hook}()`);
+    for (const end of ["null", "assert false", "raise query_canceled"]) {
+      await hookIntoProbe(
+        text,
+        `begin perform pg_advisory_lock(${gateClass}, hashtext('shop/other')); ${end}; end`,
+      );
       const state = await stateOf(client.query("select from fenceline.probe($1)", [resource]));
       expect([end, state]).toEqual([end, end === "raise query_canceled" ? "57014" : "00000"]);
       const held = "select from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()";
       expect((await client.query(held)).rowCount).toBe(0);
-      await db.admin.query(`drop trigger hook on ${text}`);
     }
   });
 
@@ -152,12 +160,12 @@ describe("guarding as the table owner", () => {
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
     // setval survives the probe's rollback.
-    await db.admin.query(`create sequence shop.bound;
-      create function shop.bound() returns trigger language plpgsql security definer as $$ begin
-        perform setval('shop.bound', extract(epoch from current_setting('statement_timeout')::interval)::bigint);
-        return null;
-      end $$;
-      create trigger bound before update on ${text} for each statement execute function shop.bound()`);
+    await db.admin.query("create sequence shop.bound");
+    await hookIntoProbe(
+      text,
+      "begin perform setval('shop.bound', extract(epoch from current_setting('statement_timeout')::interval)::bigint); end",
+      "definer",
+    );
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
     const { seconds } = (await db.admin.query("select last_value::int as seconds from shop.bound")).rows[0];
     expect(seconds).toBeGreaterThan(0);

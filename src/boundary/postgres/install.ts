@@ -1,19 +1,32 @@
 /** Installs a resource's guard as the role that owns its tables. Running it again repairs the guard. */
 import { z } from "zod";
 import type { Database } from "../../postgres/database.ts";
-import { DatabaseError } from "../../postgres/errors.ts";
+import { DatabaseError, databaseError } from "../../postgres/errors.ts";
+import {
+  type BlockingLock,
+  defaultLockTimeoutMs,
+  guardLock,
+  tableLock,
+  withLocks,
+} from "../../postgres/locks.ts";
 import { AdministratorNeeded, migrate } from "../../postgres/schema.ts";
 import { type BypassKind, findBypasses } from "../../postgres/statements/bypasses.ts";
 import { grantIssuer, isIssuer } from "../../postgres/statements/grant-issuer.ts";
 import {
   configure,
+  describeTable,
   guardedResources,
   guardTable,
-  tableExists,
+  outdatedTables,
+  readSchemaVersion,
+  registerTable,
   type TableName,
   tableText,
+  unguardTable,
   unlistedTables,
 } from "../../postgres/statements/guard.ts";
+import { setting } from "../../postgres/statements/mark.ts";
+import type { Statement } from "../../postgres/sql.ts";
 import type { InstallResult } from "../port.ts";
 
 /** The desired guard configuration. */
@@ -23,64 +36,146 @@ export interface DesiredGuard {
   tables: readonly TableName[];
 }
 
-/** How long to wait for a table's writers. */
-const lockMs = 10_000;
+/** A change to a guard. Omitted settings keep their values. */
+export type GuardChange = Partial<DesiredGuard> & Pick<DesiredGuard, "tables">;
 
-/** Bypasses that Fenceline repairs. The others come from table ownership and privileges, which the user controls. */
-const repairableKinds: ReadonlySet<BypassKind> = new Set(["unguarded", "swapped", "trigger", "probe"]);
+export interface GuardChangeOptions {
+  /** Total time to wait for locks. */
+  timeoutMs?: number;
+  signal?: AbortSignal | undefined;
+}
 
-/** Closes the repairable bypasses of a resource's guard. */
-const repairGuard = async (
+interface GuardTransaction extends Pick<Database, "run" | "where"> {
+  take(lock: BlockingLock): Promise<void>;
+}
+
+const storedSettings = z.object({
+  mode: z.enum(["Hold", "Once"]),
+  advance: z.enum(["OnGrant", "OnFirstWrite"]),
+});
+
+/** Bypasses that Fenceline repairs in addition to triggers. The others come from ownership and privileges. */
+const repairableKinds: ReadonlySet<BypassKind> = new Set(["swapped", "probe"]);
+
+/** Runs `change` atomically. It is repeated while a lock is not available. */
+const transact = <T>(
   database: Database,
-  resource: string,
+  { timeoutMs = defaultLockTimeoutMs, signal }: GuardChangeOptions,
+  change: (transaction: GuardTransaction) => Promise<T>,
+): Promise<T> =>
+  database.session(
+    async (session) => {
+      const { where } = database;
+      const run: Database["run"] = async ({ text, row }) => z.array(row).parse(await session(text));
+      await session("begin isolation level read committed; set local jit = off");
+      const result = await withLocks(session, { where, timeoutMs }, (take) => change({ where, run, take }));
+      await session("commit");
+      return result;
+    },
+    { withinMs: timeoutMs + 120_000, signal },
+  );
+
+/** Adds the table's name to a statement's error. */
+const runOnTable = (transaction: GuardTransaction, table: TableName, statement: Statement<unknown>) =>
+  transaction.run(statement).catch((error: unknown) => {
+    throw databaseError(error, `${transaction.where}: table ${tableText(table)}`, true);
+  });
+
+/**
+ * Checks the named tables before anything is installed.
+ * @throws DatabaseError if one is missing or cannot be guarded.
+ */
+export const checkTables = async (
+  database: Pick<Database, "run" | "where">,
   tables: readonly TableName[],
-  signal?: AbortSignal,
 ): Promise<void> => {
-  const closing = (await findBypasses(database, resource, tables))
-    .filter(({ kind, closeWith }) => repairableKinds.has(kind) && !closeWith.startsWith("--"))
-    .map(({ closeWith }) => closeWith);
-  for (const text of new Set(closing)) await database.run({ text, row: z.unknown() }, { lockMs, signal });
+  for (const table of tables) {
+    const [found] = await database.run(describeTable(table));
+    const name = tableText(table);
+    const fail = (message: string) => new DatabaseError("refused", `${database.where}: ${message}`);
+    if (found === undefined) throw fail(`table ${name} does not exist: create it first, or correct its name`);
+    if (!found.isTable)
+      throw fail(
+        `cannot guard ${name}: only an ordinary table or the root of a partitioned table can be guarded`,
+      );
+    if (found.parent !== null)
+      throw fail(`cannot guard ${name}: it is a partition or child of ${found.parent}: guard the root table`);
+  }
 };
 
-/** Repairs the guard of every table that has one. Throws a DatabaseError. */
+/** Applies the settings that differ. Returns the resulting ones. */
+const applySettings = async (transaction: GuardTransaction, resource: string, change: GuardChange) => {
+  const [row] = await transaction.run(setting(resource));
+  if (row === undefined)
+    throw new DatabaseError(
+      "refused",
+      `${transaction.where}: nothing is guarded for ${resource}: add --table`,
+    );
+  const stored = storedSettings.parse(row);
+  const { mode = stored.mode, advance = stored.advance } = change;
+  if (mode !== stored.mode || advance !== stored.advance)
+    await transaction.take({ ...guardLock, text: configure(resource, mode, advance).text });
+  return { mode, advance };
+};
+
+/**
+ * Guards a resource's tables, then configures and repairs the guard, all in one transaction. It locks only what it
+ * changes. Returns the resulting settings.
+ * @throws DatabaseError
+ */
+export const guardTables = (
+  database: Database,
+  resource: string,
+  change: GuardChange,
+  options: GuardChangeOptions = {},
+): Promise<z.infer<typeof storedSettings>> =>
+  transact(database, options, async (transaction) => {
+    const version = await readSchemaVersion(transaction);
+    for (const table of change.tables) await runOnTable(transaction, table, registerTable(table, resource));
+    // Searched before any table is locked, because this is the slowest step.
+    const repairs = (await findBypasses(transaction, resource))
+      .filter(({ kind, closeWith }) => repairableKinds.has(kind) && !closeWith.startsWith("--"))
+      .map(({ closeWith }) => closeWith);
+    const settings = await applySettings(transaction, resource, change);
+    const outdated = await transaction.run(outdatedTables(resource, version));
+    for (const table of outdated)
+      await transaction.take(
+        tableLock(tableText(table), table.drops ? "access exclusive" : "share row exclusive"),
+      );
+    for (const table of outdated) await runOnTable(transaction, table, guardTable(table, resource));
+    for (const text of new Set(repairs)) await transaction.run({ text, row: z.unknown() });
+    return settings;
+  });
+
+/** Repairs the guard of every table that has one, one resource at a time. @throws DatabaseError */
 export const repairAll = async (
   database: Database,
   onRepaired: (resource: string) => void,
+  options: GuardChangeOptions = {},
 ): Promise<void> => {
-  for (const { resource, ...table } of await database.run(unlistedTables))
-    await database.run(guardTable(table, resource), { lockMs });
-  for (const { resource } of await database.run(guardedResources)) {
-    await repairGuard(database, resource, []);
+  const unlisted = await database.run(unlistedTables);
+  const known = [...(await database.run(guardedResources)), ...unlisted];
+  for (const resource of new Set(known.map((row) => row.resource))) {
+    await guardTables(
+      database,
+      resource,
+      { tables: unlisted.filter((row) => row.resource === resource) },
+      options,
+    );
     onRepaired(resource);
   }
 };
 
-/**
- * Guards a resource's tables, then configures and repairs the guard. Calls `onGuarded` after each table.
- * @throws DatabaseError
- */
-export const guardTables = async (
+/** Removes the guard from all of the tables, or from none. @throws DatabaseError */
+export const unguardTables = (
   database: Database,
-  resource: string,
-  { mode, advance, tables }: DesiredGuard,
-  onGuarded: (table: TableName) => void = () => undefined,
-  signal?: AbortSignal,
-): Promise<void> => {
-  const options = { lockMs, signal };
-  // Check first, so that a misspelled table name does not cause a partial installation.
-  for (const table of tables)
-    if ((await database.run(tableExists(table), { signal }))[0]?.exists !== true)
-      throw new DatabaseError(
-        "refused",
-        `${database.where}: table ${tableText(table)} does not exist: create it first, or correct its name`,
-      );
-  for (const table of tables) {
-    await database.run(guardTable(table, resource), options);
-    onGuarded(table);
-  }
-  await database.run(configure(resource, mode, advance), options);
-  await repairGuard(database, resource, tables, signal);
-};
+  tables: readonly TableName[],
+  options: GuardChangeOptions,
+): Promise<void> =>
+  transact(database, options, async (transaction) => {
+    for (const table of tables) await transaction.take(tableLock(tableText(table), "access exclusive"));
+    for (const table of tables) await runOnTable(transaction, table, unguardTable(table));
+  });
 
 export const installGuard = async (
   database: Database,
@@ -91,7 +186,8 @@ export const installGuard = async (
   try {
     await migrate(database);
     operation = `guarding the tables of ${resource}`;
-    await guardTables(database, resource, wanted, undefined, signal);
+    await checkTables(database, wanted.tables);
+    await guardTables(database, resource, wanted, { signal });
     operation = `granting role fenceline_issuer to ${issuer}`;
     const [found] = await database.run(isIssuer(issuer), { signal });
     if (found?.issuer !== true) await database.run(grantIssuer(issuer), { signal });

@@ -18,9 +18,9 @@ export const suggestRepair = (
   resource: string,
   bypasses: readonly Bypass[],
 ): string =>
-  // The table's own triggers or policies need a privilege that the probe role lacks.
-  [missing, stale, current].includes("42501") && !bypasses.some(({ kind }) => kind === "probe")
-    ? "-- grant fenceline_prober the privileges that the table's triggers and policies need, or make their functions security definer"
+  [missing, stale, current].includes("42501")
+    ? (bypasses.find(({ kind, door }) => kind === "probe" && door.endsWith(` ${relation}`))?.closeWith ??
+      "-- upgrade the schema with fenceline guard install, or grant fenceline_prober the privileges that a write to this table needs")
     : sql`select fenceline.guard(${relation}, ${resource})`;
 
 /** A guard's configuration and bypasses. */
@@ -128,7 +128,10 @@ export const verifyGuard = async (
         `select fenceline.configure('${resource}', '${wanted.mode}', '${wanted.advance}')`,
       );
     const [first, ...others] = bypasses.filter(({ state }) => state === "open");
-    if (first !== undefined) return open(first.door, first.closeWith, others.length);
+    if (first !== undefined) {
+      const afterwards = first.consequence === undefined ? "" : ` (afterwards, ${first.consequence})`;
+      return open(first.door, first.closeWith + afterwards, others.length);
+    }
     // Probe last, so that bypasses are reported even while a table is locked.
     const { closed, probed } = await probeTables(database, resource, granted, signal);
     if (closed) return { outcome: "unknown", message: "the boundary is closed and about to be reopened" };

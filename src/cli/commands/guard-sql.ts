@@ -5,8 +5,8 @@ import { configure, guardTable, type TableName, tableText } from "../../postgres
 export interface PlannedGuard {
   resource: string;
   tables: readonly TableName[];
-  mode: "Hold" | "Once";
-  advance: "OnGrant" | "OnFirstWrite";
+  mode?: "Hold" | "Once";
+  advance?: "OnGrant" | "OnFirstWrite";
 }
 
 /** Formats text as an SQL comment. */
@@ -22,8 +22,8 @@ Fenceline: installs a guard that rejects writes without the current holder's fen
 Run it as a superuser, or as a role with CREATEROLE that has CREATE on this database and owns the tables:
 psql -v ON_ERROR_STOP=1 -f this-file
 The script is one transaction. It creates the following (undo with fenceline guard remove --all):
-- six roles that cannot log in, fenceline_owner to fenceline_prober
-- the schema fenceline, with its tables and functions
+- seven roles that cannot log in, fenceline_owner to fenceline_prober
+- the schema fenceline, with its tables and functions; the database owner may read it, for pg_dump
 - triggers on each guarded table; the UPDATE privilege on it for fenceline_prober, which the probe needs
 - if run by a superuser, who then owns the schema: three event triggers that reject DDL that would bypass the guard, even briefly
 Nothing else changes.`);
@@ -32,6 +32,8 @@ const roles = comment(`
 After installation, grant each of these roles to a separate login role:
 grant fenceline_issuer to <controller role>;   -- raises the high-water mark
 grant fenceline_worker to <worker role>;       -- calls fenceline.enter before it writes
+grant fenceline_migrator to <migration role>;  -- changes guarded tables without a token
+grant pg_read_all_data to <backup role>;       -- needed for pg_dump, except by the database owner
 The owner of a guarded table can disable the guard, so tables should be owned by a NOLOGIN role.`);
 
 const workers = (resource: string): string =>
@@ -49,7 +51,7 @@ export const guardSql = (guard: PlannedGuard | undefined): string => {
     ...statements.map((text) => `${text};`),
   ];
   if (guard !== undefined) {
-    const { resource, tables, mode, advance } = guard;
+    const { resource, tables, mode = "Hold", advance = "OnGrant" } = guard;
     parts.push(
       ...tables.flatMap((table, index) => [
         `-- ${index + 2}. ${tableText(table)} rejects every write without the token of ${resource}`,

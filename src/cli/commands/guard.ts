@@ -1,42 +1,42 @@
 /** `fenceline guard`: plans, installs, verifies and removes the guard in a PostgreSQL database. */
 import { parse, resourceText } from "../../api/text.ts";
-import { guardTables, repairAll } from "../../boundary/postgres/install.ts";
+import { checkTables, guardTables, repairAll, unguardTables } from "../../boundary/postgres/install.ts";
 import { type Examination, examine, suggestRepair } from "../../boundary/postgres/verification.ts";
 import type { Database } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
+import { migrations } from "../../postgres/migrations.ts";
 import { AdministratorNeeded, migrate, removeSchema } from "../../postgres/schema.ts";
 import { shellWord } from "../../postgres/sql.ts";
+import { backupRoles } from "../../postgres/statements/backup-roles.ts";
 import type { Bypass } from "../../postgres/statements/bypasses.ts";
 import {
-  tableExists,
+  describeTable,
+  readSchemaVersion,
   type TableName,
   tableText,
-  unguardTable,
   guardedResources,
 } from "../../postgres/statements/guard.ts";
-import { type DatabaseFlags, withDatabase } from "../database.ts";
+import { withDatabase } from "../database.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError } from "../errors.ts";
+import {
+  type GuardFlags,
+  parseGuardSettings,
+  parseLockTimeout,
+  parseResource,
+  parseTables,
+} from "./guard-flags.ts";
 import { guardSql } from "./guard-sql.ts";
 import { columns, printable } from "../output/text.ts";
 
 /** SQLSTATE returned when the `fenceline` schema is not installed. */
 const undefinedTable = "42P01";
 
-export interface GuardFlags extends DatabaseFlags {
-  table?: string[];
-  resource?: string;
-  mode: string;
-  advance: string;
-  output?: string;
-  all?: boolean;
-}
-
 /** Runs before any change, so that a misspelled table name leaves nothing half done. */
 const mustExist = async (database: Database, tables: readonly TableName[]): Promise<void> => {
   for (const table of tables) {
-    const [row] = await database.run(tableExists(table));
-    if (row?.exists !== true)
+    const [row] = await database.run(describeTable(table));
+    if (row === undefined)
       throw new CliError(
         "failed",
         `${database.where}: there is no table ${tableText(table)}: create it first, or correct --table [schema.]table`,
@@ -46,34 +46,6 @@ const mustExist = async (database: Database, tables: readonly TableName[]): Prom
 
 const printLine = ({ stdout }: CliDeps, text: string): unknown => stdout.write(`${printable(text)}\n`);
 
-const part = String.raw`"(?:[^"]|"")+"|[^".\s]+`;
-const tablePattern = new RegExp(`^(?:(${part})\\.)?(${part})$`);
-
-/** Parses an SQL identifier. A to Z are folded to lower case unless it is quoted. */
-const identifier = (text: string): string =>
-  text.startsWith('"')
-    ? text.slice(1, -1).replaceAll('""', '"')
-    : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
-
-const parseTables = ({ table = [] }: GuardFlags): TableName[] =>
-  table.map((text) => {
-    const [, schema = "public", name] = tablePattern.exec(text) ?? [];
-    if (name === undefined)
-      throw new CliError("usage", `--table ${text}: expected table or schema.table in SQL syntax`);
-    const read = { schema: identifier(schema), name: identifier(name) };
-    // PostgreSQL would truncate the name, and a different table could be guarded.
-    if (Object.values(read).some((one) => Buffer.byteLength(one) > 63))
-      throw new CliError("usage", `--table ${text}: PostgreSQL identifiers are limited to 63 bytes`);
-    return read;
-  });
-
-const parseResource = ({ resource }: GuardFlags): string => {
-  if (resource === undefined) throw new CliError("usage", "--resource is required: use namespace/name");
-  if (!/^[^/\s]+\/[^/\s]+$/.test(resource) || resource.length > 317)
-    throw new CliError("usage", `--resource ${resource}: use namespace/name, at most 317 characters`);
-  return resource;
-};
-
 /** An invalid Kubernetes name is only a warning, because tokens may come from another issuer. */
 const warnIfInvalidName = (resource: string, { stderr }: CliDeps): void => {
   if (!parse(resourceText, resource).ok)
@@ -81,17 +53,6 @@ const warnIfInvalidName = (resource: string, { stderr }: CliDeps): void => {
       `fenceline: ${printable(resource)} is not a valid FencedResource name, so the controller cannot grant tokens for it\n`,
     );
 };
-
-const choice = <T extends string>(flag: string, text: string, of: readonly T[]): T => {
-  const found = of.find((one) => one.toLowerCase() === text.toLowerCase());
-  if (found === undefined) throw new CliError("usage", `${flag} ${text}: choose ${of.join(" or ")}`);
-  return found;
-};
-
-const parseGuardSettings = ({ mode, advance }: GuardFlags) => ({
-  mode: choice("--mode", mode, ["Hold", "Once"]),
-  advance: choice("--advance", advance, ["OnGrant", "OnFirstWrite"]),
-});
 
 /** Prints the installation SQL for review or manual execution, without connecting to a database. */
 export const plan = (flags: GuardFlags, { stdout }: CliDeps): void => {
@@ -103,15 +64,29 @@ export const plan = (flags: GuardFlags, { stdout }: CliDeps): void => {
   stdout.write(guardSql(guarded));
 };
 
-/** Without `--table`, installs the schema (which the token store also needs) and repairs all existing guards. */
+const warnAboutBackups = async (database: Database, deps: CliDeps): Promise<void> => {
+  if ((await readSchemaVersion(database)) > 0) return;
+  const roles = (await database.run(backupRoles)).map(({ role }) => role);
+  if (roles.length > 0)
+    printLine(
+      deps,
+      `note: after the installation, a full pg_dump fails as ${roles.join(", ")}; for a backup role that is not a worker, run: grant pg_read_all_data to <role>`,
+    );
+};
+
+/** Without tables or settings, installs the schema (which the token store also needs) and repairs all existing guards. */
 export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
   const tables = parseTables(flags);
-  const wanted = { ...parseGuardSettings(flags), tables };
-  const resource = tables.length === 0 ? undefined : parseResource(flags);
+  const settings = parseGuardSettings(flags);
+  const options = parseLockTimeout(flags);
+  const configures = flags.resource !== undefined && Object.keys(settings).length > 0;
+  const resource = tables.length > 0 || configures ? parseResource(flags) : undefined;
   if (resource !== undefined) warnIfInvalidName(resource, deps);
   await withDatabase(flags, deps, async (database) => {
     await mustExist(database, tables);
-    const applied = await migrate(database).catch((error: unknown) => {
+    await checkTables(database, tables);
+    await warnAboutBackups(database, deps);
+    const applied = await migrate(database, migrations, options.timeoutMs).catch((error: unknown) => {
       if (error instanceof AdministratorNeeded)
         deps.stdout.write(error.statements.map((statement) => `${statement};\n`).join(""));
       throw error;
@@ -121,15 +96,15 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
       `${database.where}: the schema fenceline is ${applied.length === 0 ? "up to date" : `at version ${applied.at(-1)}`}`,
     );
     if (resource === undefined) {
-      await repairAll(database, (known) => printLine(deps, `${known}: the guard is up to date`));
+      await repairAll(database, (known) => printLine(deps, `${known}: the guard is up to date`), options);
       return;
     }
-    await guardTables(database, resource, wanted, (table) =>
-      printLine(deps, `${tableText(table)} rejects every write without the token of ${resource}`),
-    );
+    const { mode, advance } = await guardTables(database, resource, { ...settings, tables }, options);
+    for (const table of tables)
+      printLine(deps, `${tableText(table)} rejects every write without the token of ${resource}`);
     printLine(
       deps,
-      `${resource}: mode ${wanted.mode}, ${wanted.advance}; next, run fenceline guard verify --resource ${resource}`,
+      `${resource}: mode ${mode}, ${advance}; next, run fenceline guard verify --resource ${resource}`,
     );
   });
 };
@@ -141,20 +116,23 @@ const flag = (name: string, value: string | undefined): string =>
 const installCommand = ({ databaseUrlFile, caFile }: GuardFlags, guarded = ""): string =>
   `fenceline guard install${guarded}${flag("--database-url-file", databaseUrlFile)}${flag("--ca-file", caFile)}`;
 
-type ShownBypass = Pick<Bypass, "door" | "state" | "closeWith">;
+type ShownBypass = Pick<Bypass, "door" | "state" | "closeWith" | "consequence">;
 
 const isFixedByInstall = ({ closeWith }: ShownBypass): boolean =>
   closeWith === "-- run fenceline guard install";
 
 /** Renders runnable SQL that closes the given bypasses. */
 const renderRepairSql = (bypasses: readonly ShownBypass[]): string => {
-  const reasons = new Map<string, string[]>();
-  for (const { door, closeWith } of bypasses) {
-    const text = printable(closeWith);
-    const statement = text.startsWith("--") ? text : `${text};`;
-    reasons.set(statement, [...(reasons.get(statement) ?? []), `-- ${printable(door)}\n`]);
-  }
-  return [...reasons].map(([statement, why]) => `${why.join("")}${statement}\n`).join("\n");
+  const fixes = Map.groupBy(bypasses, ({ closeWith }) => printable(closeWith));
+  return [...fixes]
+    .map(([text, found]) => {
+      const afterwards = found.flatMap(({ consequence }) =>
+        consequence ? [`Afterwards, ${consequence}`] : [],
+      );
+      const comments = [...new Set([...found.map(({ door }) => door), ...afterwards])];
+      return `${comments.map((line) => `-- ${printable(line)}\n`).join("")}${text.startsWith("--") ? text : `${text};`}\n`;
+    })
+    .join("\n");
 };
 
 /** The result of `verify` for one resource. */
@@ -205,7 +183,7 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
     );
   if (open.length > own.length)
     stdout.write(
-      `\nThe guard can be bypassed. To fix this, run in psql:\n\n${renderRepairSql(open.filter((one) => !isFixedByInstall(one)))}`,
+      `\nThe guard can be bypassed. To fix this, run as an administrator in psql:\n\n${renderRepairSql(open.filter((one) => !isFixedByInstall(one)))}`,
     );
   const warnings = doors.filter(({ state }) => state === "warning");
   if (warnings.length > 0)
@@ -258,7 +236,12 @@ export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> 
   if (flags.output === "json") {
     const items = reports.map(({ doors, ...report }) => ({
       ...report,
-      doors: doors.map(({ door, state, closeWith }) => ({ door, state, closeWith })),
+      doors: doors.map(({ door, state, closeWith, consequence }) => ({
+        door,
+        state,
+        closeWith,
+        consequence,
+      })),
     }));
     deps.stdout.write(`${JSON.stringify(named === undefined ? { items } : items[0], null, 2)}\n`);
   } else
@@ -288,8 +271,8 @@ export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> =>
       return;
     }
     await mustExist(database, tables);
+    await unguardTables(database, tables, parseLockTimeout(flags));
     for (const table of tables) {
-      await database.run(unguardTable(table), { lockMs: 10_000 });
       printLine(deps, `${tableText(table)} is no longer guarded; the high-water mark is kept`);
     }
   });

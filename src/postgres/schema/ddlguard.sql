@@ -1,149 +1,159 @@
--- The DDL guard: event triggers that stop table owners from disabling the guard, even briefly and undetectably. Only a
--- superuser can create them; otherwise `findBypasses` reports a warning. Event triggers also run in superuser sessions,
--- so the superuser owns the function, the table it reads, and the schema, whose owner could drop both.
--- `fenceline_owner` keeps the privileges that its functions need.
+-- The DDL guard: event triggers that stop table owners from disabling the guard, even briefly and undetectably, and
+-- that guard new partitions and replaced tables. Only a superuser can create them; otherwise `findBypasses` reports a
+-- warning. Event triggers also run in superuser sessions, so the superuser owns the function, the tables it reads, and
+-- the schema, whose owner could drop both. `fenceline_owner` keeps the privileges that its functions need.
 --
--- Do not edit the function body, including its comments: `findBypasses` compares it with the installed one.
+-- inline.ts expands the calls that begin with @. When a released body changes, add its digest to ddl-guard.ts.
 
 do $do$
+declare
+  registry regclass;
 begin
   if not (select r.rolsuper from pg_roles r where r.rolname = current_user) then
     return;
   end if;
   alter schema fenceline owner to current_user;
   grant usage, create on schema fenceline to fenceline_owner;
-  alter table fenceline.guarded owner to current_user;
-  grant select, insert, update, delete on fenceline.guarded to fenceline_owner;
+  for registry in select c.oid from pg_class c where c.relnamespace = 'fenceline'::regnamespace
+    and c.relname in ('guarded', 'policy') and c.relowner = 'fenceline_owner'::regrole
+  loop
+    execute format('alter table %s owner to current_user', registry);
+    execute format('grant select, insert, update, delete on %s to fenceline_owner', registry);
+  end loop;
   create or replace function fenceline.doorkeeper() returns event_trigger
-  language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$
+  language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off set quote_all_identifiers = off as $fn$
+#variable_conflict use_column
 declare
-  what record;
-  root oid;
-  called text;
+  migrating boolean := @is_migrator(session_user);
+  changed record;
+  root_id oid;
+  root_resource text;
+  subtree oid[];
+  subject text;
+  command text;
+  reason text;
+  migrator_may boolean := false;
 begin
   if tg_event = 'table_rewrite' then
-    -- 4: the values of a column are computed anew, by any expression.
-    if pg_event_trigger_table_rewrite_reason() & 4 <> 0
-      and (
-        with recursive up as (
-          select pg_event_trigger_table_rewrite_oid() as oid union select i.inhparent from up join pg_inherits i on i.inhrelid = up.oid
-        ) select g.relid from up join fenceline.guarded g on g.relid = up.oid join pg_class k on k.oid = up.oid
-          join pg_namespace m on m.oid = k.relnamespace
-          -- Another table may have the number of one that was dropped.
-          where parse_ident(g.name) = array[m.nspname, k.relname]::text[] or exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement'
-      and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00') limit 1) is not null then
-      raise exception using errcode = '42501',
-          message = format('%s is guarded: its rows would be rewritten', pg_event_trigger_table_rewrite_oid()::regclass::text),
-          hint = format('In one transaction: select fenceline.unguard(%L), this command, and fenceline.guard again.', pg_event_trigger_table_rewrite_oid()::regclass::text);
+    select pg_event_trigger_table_rewrite_oid() as relid into changed;
+    root_id := @guarded_root(changed.relid);
+    -- Reason 4: the values of a column are recomputed by an arbitrary expression.
+    if root_id is not null and pg_event_trigger_table_rewrite_reason() & 4 <> 0 and not migrating then
+      reason := 'this command would rewrite its rows';
+      migrator_may := true;
     end if;
   elsif tg_event = 'sql_drop' then
-    for what in select d.address_names as names, x.oid
+    for changed in select d.address_names as names, x.oid as relid
       from pg_event_trigger_dropped_objects() d
         left join pg_namespace n on n.nspname = d.address_names[1]
         left join pg_class x on x.relnamespace = n.oid and x.relname = d.address_names[2]
-      where d.object_type = 'trigger' and d.address_names[3] in ('fenceline_statement', 'fenceline_apply', 'fenceline_row')
+      where d.object_type = 'trigger' and starts_with(d.address_names[3], 'fenceline_')
     loop
-      -- What was unguarded first has no trigger of ours when it is dropped.
-      if what.oid is null or (
-        with recursive up as (
-          select what.oid as oid union select i.inhparent from up join pg_inherits i on i.inhrelid = up.oid
-        ) select g.relid from up join fenceline.guarded g on g.relid = up.oid join pg_class k on k.oid = up.oid
-          join pg_namespace m on m.oid = k.relnamespace
-          -- Another table may have the number of one that was dropped.
-          where parse_ident(g.name) = array[m.nspname, k.relname]::text[] or exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement'
-      and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00') limit 1) is not null then
-        raise exception using errcode = '42501',
-          message = format('%s is guarded: its guard would be gone', format('%I.%I', what.names[1], what.names[2])),
-          hint = format('In one transaction: select fenceline.unguard(%L), this command, and fenceline.guard again.', format('%I.%I', what.names[1], what.names[2]));
+      if changed.relid is not null then
+        select own.relid, own.resource into root_id, root_resource from fenceline.guarded own where own.relid = @guarded_root(changed.relid);
+        continue when not found;
+        select format('this command would drop the trigger %I', c.name) into reason from @trigger_changes(root_id, root_resource) c
+          where c.relid = changed.relid and c.name = changed.names[3] and c.problem = 'missing';
+      elsif changed.names[3] in ('fenceline_statement', 'fenceline_apply', 'fenceline_row') and not migrating then
+        -- A dropped partition has left the catalog, but this session still holds the lock on its parent.
+        subject := coalesce(
+          (select own.name from fenceline.guarded own join pg_event_trigger_dropped_objects() d
+            on d.object_type = 'table' and d.objid = own.relid limit 1),
+          (select max(@guarded_root(l.relation))::regclass::text from pg_locks l join pg_class x on x.oid = l.relation
+            where l.pid = pg_backend_pid() and l.mode = 'AccessExclusiveLock' and x.relkind = 'p'),
+          format('%I.%I', changed.names[1], changed.names[2]));
+        reason := format('this command would drop %I.%I', changed.names[1], changed.names[2]);
+        migrator_may := true;
       end if;
+      exit when reason is not null;
     end loop;
   else
-    for what in select c.classid, c.objid, c.command_tag as tag,
-        coalesce(t.tgrelid, r.ev_class, c.objid) as relid
+    for changed in select c.classid, c.command_tag as tag, t.tgname, coalesce(t.tgrelid, r.ev_class, c.objid) as relid
       from pg_event_trigger_ddl_commands() c
         left join pg_trigger t on c.classid = 'pg_trigger'::regclass and t.oid = c.objid
         left join pg_rewrite r on c.classid = 'pg_rewrite'::regclass and r.oid = c.objid
       where c.classid in ('pg_class'::regclass, 'pg_trigger'::regclass, 'pg_rewrite'::regclass, 'pg_namespace'::regclass)
+      -- Renaming a schema renames its tables.
+      union all select 'pg_class'::regclass::oid, c.command_tag, null, x.oid
+      from pg_event_trigger_ddl_commands() c join pg_class x on x.relnamespace = c.objid and x.relkind in ('r', 'p')
+      where c.classid = 'pg_namespace'::regclass
     loop
-      root := (
-        with recursive up as (
-          select what.relid as oid union select i.inhparent from up join pg_inherits i on i.inhrelid = up.oid
-        ) select g.relid from up join fenceline.guarded g on g.relid = up.oid join pg_class k on k.oid = up.oid
-          join pg_namespace m on m.oid = k.relnamespace
-          -- Another table may have the number of one that was dropped.
-          where parse_ident(g.name) = array[m.nspname, k.relname]::text[] or exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement'
-      and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00') limit 1);
-      -- Renamed, or moved to another schema, or its schema was renamed.
-      select g.name into called
-        from fenceline.guarded g join pg_class x on x.oid = g.relid join pg_namespace n on n.oid = x.relnamespace
-        where case what.classid when 'pg_namespace'::regclass then n.oid = what.objid
-            else g.relid = root end
-          and parse_ident(g.name) <> array[n.nspname, x.relname]::text[] limit 1;
+      continue when changed.classid = 'pg_namespace'::regclass;
+      root_id := @guarded_root(changed.relid);
+      -- A table that takes a registered name takes over the entry. The previous table keeps its triggers.
+      select own.name, format('grant update, insert on %I.%I to fenceline_prober; grant usage on schema %1$I to fenceline_prober',
+          n.nspname, x.relname) into subject, command
+        from pg_class x join pg_namespace n on n.oid = x.relnamespace
+          join fenceline.guarded own on parse_ident(own.name) = array[n.nspname, x.relname]::text[]
+        where root_id is null and x.oid = changed.relid and x.relkind in ('r', 'p');
       if found then
-        raise exception using errcode = '42501',
-          message = format('%s is guarded: another table could take its name', called),
-          hint = format('In one transaction: select fenceline.unguard(%L), this command, and fenceline.guard again.', called);
+        root_id := changed.relid;
+        update fenceline.guarded own set relation = root_id where own.name = subject;
+        execute command;
       end if;
-      continue when what.classid = 'pg_namespace'::regclass;
-      select (
-        with recursive up as (
-          select i.inhrelid as oid union select i.inhparent from up join pg_inherits i on i.inhrelid = up.oid
-        ) select g.relid from up join fenceline.guarded g on g.relid = up.oid join pg_class k on k.oid = up.oid
-          join pg_namespace m on m.oid = k.relnamespace
-          -- Another table may have the number of one that was dropped.
-          where parse_ident(g.name) = array[m.nspname, k.relname]::text[] or exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement'
-      and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00') limit 1)::regclass::text into called from pg_inherits i where what.relid in (i.inhparent, i.inhrelid)
-        and (
-        with recursive up as (
-          select i.inhrelid as oid union select i.inhparent from up join pg_inherits i on i.inhrelid = up.oid
-        ) select g.relid from up join fenceline.guarded g on g.relid = up.oid join pg_class k on k.oid = up.oid
-          join pg_namespace m on m.oid = k.relnamespace
-          -- Another table may have the number of one that was dropped.
-          where parse_ident(g.name) = array[m.nspname, k.relname]::text[] or exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement'
-      and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00') limit 1) <> coalesce((
-        with recursive up as (
-          select i.inhparent as oid union select i.inhparent from up join pg_inherits i on i.inhrelid = up.oid
-        ) select g.relid from up join fenceline.guarded g on g.relid = up.oid join pg_class k on k.oid = up.oid
-          join pg_namespace m on m.oid = k.relnamespace
-          -- Another table may have the number of one that was dropped.
-          where parse_ident(g.name) = array[m.nspname, k.relname]::text[] or exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement'
-      and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00') limit 1), 0) limit 1;
+
+      select own.name into subject from fenceline.guarded own
+        where own.relid = root_id and parse_ident(own.name) <> parse_ident(own.relid::regclass::text) and not migrating;
       if found then
-        raise exception using errcode = '42501',
-          message = format('%s is guarded: what is written through another table would not be judged', called),
-          hint = format('In one transaction: select fenceline.unguard(%L), this command, and fenceline.guard again.', called);
+        reason := 'renaming it would let an unguarded table take its name';
+        migrator_may := true;
+        exit;
       end if;
-      continue when root is null;
-      if what.classid = 'pg_rewrite'::regclass then
-        raise exception using errcode = '42501',
-          message = format('%s is guarded: a rule would rewrite what is written', what.relid::regclass::text),
-          hint = format('In one transaction: select fenceline.unguard(%L), this command, and fenceline.guard again.', what.relid::regclass::text);
-      elsif exists (
-        select from pg_trigger t join fenceline.guarded g on g.relid = root
-        where t.tgrelid = what.relid
-          -- Under another name it could be dropped unseen.
-          and (t.tgname in ('fenceline_statement', 'fenceline_apply', 'fenceline_row')
-            or t.tgfoid in ('fenceline.judge()'::regprocedure, 'fenceline.judge_row()'::regprocedure))
-          and (t.tgname not in ('fenceline_statement', 'fenceline_apply', 'fenceline_row') or t.tgqual is not null or t.tgattr::text <> ''
-            or t.tgfoid <> (case t.tgname when 'fenceline_statement' then 'fenceline.judge()' else 'fenceline.judge_row()' end)::regprocedure
-            or t.tgargs <> convert_to(g.resource, getdatabaseencoding()) || '\x00'
-            or t.tgtype <> case when t.tgname <> 'fenceline_statement' then 31
-              when t.tgrelid <> root and exists (select from pg_class x where x.oid = root and x.relkind = 'p') then 32 else 60 end
-            -- Between making a trigger and enabling it lies one command.
-            or (what.tag = 'ALTER TABLE' and t.tgenabled <> case t.tgname when 'fenceline_apply' then 'R' else 'A' end))) then
-        raise exception using errcode = '42501',
-          message = format('%s is guarded: its guard would be weaker', what.relid::regclass::text),
-          hint = format('In one transaction: select fenceline.unguard(%L), this command, and fenceline.guard again.', what.relid::regclass::text);
-      elsif exists (
-        select from pg_trigger t join fenceline.guarded g on g.relid = root
-        where t.tgname = 'fenceline_statement' and t.tgtype = 32
-          and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00'
-          and not exists (select from pg_inherits i where i.inhrelid = t.tgrelid)) then
-        raise exception using errcode = '42501',
-          message = format('%s is guarded: a part of it would be detached', root::regclass::text),
-          hint = format('In one transaction: select fenceline.unguard(%L), this command, and fenceline.guard again.', root::regclass::text);
+      select @guarded_root(i.inhrelid)::regclass::text into subject from pg_inherits i
+        where changed.relid in (i.inhparent, i.inhrelid) and @guarded_root(i.inhrelid) <> coalesce(@guarded_root(i.inhparent), 0) limit 1;
+      if found then
+        reason := 'writes through an unguarded parent would not be checked';
+        exit;
       end if;
+      continue when root_id is null;
+      if changed.classid = 'pg_rewrite'::regclass then
+        reason := 'a rule could redirect its writes';
+        exit;
+      end if;
+
+      root_resource := (select own.resource from fenceline.guarded own where own.relid = root_id);
+      subtree := array(with recursive down as (select changed.relid as oid
+        union select i.inhrelid from down join pg_inherits i on i.inhparent = down.oid) select down.oid from down);
+      -- A trigger is created and enabled by separate commands. Under another name, it could be dropped unnoticed.
+      select min(format('the trigger %I would be %s', c.name, replace(c.problem, 'unexpected', 'renamed or duplicated')))
+            filter (where c.relid = changed.relid and case when changed.tag = 'ALTER TABLE' then c.problem not in ('missing', 'unexpected')
+              else c.name = changed.tgname::text and c.problem in ('modified', 'unexpected') end),
+          min(c.statement) filter (where c.problem = 'missing')
+        into reason, command from @trigger_changes(root_id, root_resource) c where c.relid = any (subtree);
+      exit when reason is not null;
+      continue when changed.classid <> 'pg_class'::regclass;
+
+      if command is not null then
+        -- These commands fire this function again. Creating every trigger first ends that recursion.
+        for command in
+          with missing as (select * from @trigger_changes(root_id, root_resource) c where c.problem = 'missing' and c.target = c.relid)
+          select s.statement from (
+            select c.statement, 1 as step from missing c
+            union all
+            select format('alter table %s %s %s', case when c.relid <> root_id then 'only' end, c.relid::regclass, string_agg(c.enable, ', ')),
+                case when c.relid = root_id then 2 else 3 end
+              from missing c group by c.relid
+          ) s order by s.step
+        loop
+          execute command;
+        end loop;
+      end if;
+
+      command := (select string_agg(d.statement, '; ') from @detached_triggers(root_resource) d);
+      continue when command is null;
+      if not migrating then
+        reason := 'this command would detach a partition';
+        migrator_may := true;
+        exit;
+      end if;
+      execute command;
     end loop;
+  end if;
+  if reason is not null then
+    subject := coalesce(subject, root_id::regclass::text);
+    raise exception using errcode = '42501', message = format('%s is guarded: %s', subject, reason),
+      hint = format('Run it %sin one transaction between fenceline.unguard(%L) and fenceline.guard.',
+        case when migrator_may then 'as a login role that has fenceline_migrator, or ' end, subject);
   end if;
 end
 $fn$;

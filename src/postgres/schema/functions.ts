@@ -70,7 +70,7 @@ export const restoreFunctionSql = (
   ].join(";\n");
 };
 
-const digestOf = (body: string): string => createHash("sha256").update(body).digest("hex");
+export const digestOf = (body: string): string => createHash("sha256").update(body).digest("hex");
 
 /**
  * A query that returns each {@link changedFunction} in creation order. It reads only the catalogs, so every role can

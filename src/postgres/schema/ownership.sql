@@ -7,6 +7,7 @@ declare
   super boolean := (select r.rolsuper from pg_roles r where r.rolname = current_user);
   holder record;
   what text;
+  kept regclass[];
 begin
   select r.rolname, r.rolsuper into holder from pg_namespace n join pg_roles r on r.oid = n.nspowner where n.nspname = 'fenceline';
   if not found then
@@ -27,9 +28,15 @@ begin
   end if;
   drop function if exists fenceline.doorkeeper();
   alter schema fenceline owner to fenceline_owner;
+  -- Changing a table's owner blocks its readers, so the DDL guard's tables stay with the superuser.
+  kept := array(select c.oid from pg_class c join pg_roles r on r.oid = c.relowner
+    where c.relnamespace = 'fenceline'::regnamespace and c.relname in ('guarded', 'policy') and r.rolsuper);
   for what in
+    select format('grant select, insert, update, delete on %s to fenceline_owner;
+      grant select on %1$s to fenceline_admin, fenceline_issuer, fenceline_reader', k) from unnest(kept) k
+    union all
     select format('alter %s %s owner to fenceline_owner', case c.relkind when 'S' then 'sequence' else 'table' end, c.oid::regclass)
-      from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relkind in ('r', 'S')
+      from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relkind in ('r', 'S') and c.oid <> all (kept)
         -- An owned sequence follows its table. In PostgreSQL 14, a table with generated columns depends on itself.
         and c.relowner <> 'fenceline_owner'::regrole and not exists (select from pg_depend d where d.classid = 'pg_class'::regclass and d.objid = c.oid
         and d.refclassid = 'pg_class'::regclass and d.refobjid <> c.oid and d.deptype in ('a', 'i'))

@@ -40,10 +40,18 @@ begin
     due := array_append(due, format('grant create on database %I to %I', current_database(), current_user));
     refused := true;
   end if;
+  -- The guard works without this role, so an upgrade does not need an administrator for it.
+  if to_regrole('fenceline_migrator') is null then
+    due := array_append(due, 'create role fenceline_migrator nologin');
+    begin
+      create role fenceline_migrator nologin;
+    exception when duplicate_object or unique_violation or insufficient_privilege then null;
+    end;
+  end if;
   if refused then
     if modern then
       -- Allow granting these roles, as if the installer had created them with CREATEROLE.
-      due := array_append(due, format('grant fenceline_worker, fenceline_issuer, fenceline_reader to %I', current_user)
+      due := array_append(due, format('grant fenceline_worker, fenceline_issuer, fenceline_reader, fenceline_migrator to %I', current_user)
         || ' with admin true, inherit false, set false');
     end if;
     raise exception using errcode = 'FNC10', message = 'administrator_needed',

@@ -8,6 +8,7 @@
  * | fenceline_issuer | advance, evict, reopen, reserve, mark, probe; save the history |
  * | fenceline_worker | enter; checkpoints and effects under its token |
  * | fenceline_reader | mark; read checkpoints, effects and history |
+ * | fenceline_migrator | write without a token; rewrite, rename and drop guarded tables that it owns |
  * | fenceline_prober | UPDATE on guarded tables for the probe, which changes no row; not used for login |
  */
 export const roleNames = [
@@ -16,6 +17,7 @@ export const roleNames = [
   "fenceline_issuer",
   "fenceline_worker",
   "fenceline_reader",
+  "fenceline_migrator",
   "fenceline_prober",
 ] as const;
 

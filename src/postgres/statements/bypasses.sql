@@ -25,15 +25,6 @@ part as (
     format('%I.%I', n.nspname, c.relname) as called
   from member m join own o on o.relid = m.root join pg_class c on c.oid = m.oid join pg_namespace n on n.oid = c.relnamespace
 ),
-due as (
-  select p.*, e.tgname, e.tgtype, e.enabled, e.function
-  from part p cross join lateral (
-    select 'fenceline_statement' as tgname, case when p.partitioned and p.depth > 0 then 32 else 60 end as tgtype,
-      'A' as enabled, 'fenceline.judge()' as function
-    union all select 'fenceline_row', 31, 'A', 'fenceline.judge_row()' where p.partitioned
-    union all select 'fenceline_apply', 31, 'R', 'fenceline.judge_row()' where not p.partitioned
-  ) e where p.relkind in ('r', 'p')
-),
 -- Memberships that confer privileges through INHERIT or SET ROLE. Since PostgreSQL 16, a membership can be ADMIN-only.
 link as (
   select m.member, m.roleid from pg_auth_members m cross join to_jsonb(m) j
@@ -70,10 +61,27 @@ reach as (
 -- Roles that can bypass the guard regardless of ownership.
 powerful as (
   select r.oid, r.rolname from pg_roles r where r.rolsuper or r.rolname in ('fenceline_owner', 'fenceline_admin', 'fenceline_issuer',
-    'pg_read_all_data', 'pg_write_all_data', 'pg_write_server_files', 'pg_execute_server_program')
+    'fenceline_migrator', 'pg_read_all_data', 'pg_write_all_data', 'pg_write_server_files', 'pg_execute_server_program')
+),
+-- The roles whose direct grants a worker can use. Powerful roles are reported separately.
+grantee as (
+  select a.worker, a.role, format('%I', r.rolname) as called from reach a join pg_roles r on r.oid = a.role
+    where a.role not in (select x.oid from powerful x)
+  union all select w.oid, 0, 'public' from worker w
 ),
 wanted (nspname, relname) as (select t.schema, t.name from json_to_recordset(:'tables') as t (schema text, name text))
-select kind, door, state, "closeWith" from (
+select kind, door, state, "closeWith", case
+    when kind = 'owner' and "closeWith" like 'revoke trigger on %' then 'that role can no longer create triggers on the table'
+    when kind = 'owner' and "closeWith" like 'alter schema %' then 'the worker can no longer alter or drop the schema'
+    when kind = 'owner' and "closeWith" like 'revoke %' then 'the worker loses all privileges of that role: grant it the table privileges that it needs, and run migrations with another login role (docs/guides/migrations.md)'
+    when kind = 'owner' then 'the worker can no longer alter the table: migrations need another login role, which owns it and has fenceline_migrator (docs/guides/migrations.md)'
+    when "closeWith" like 'revoke all on all tables %' then 'the worker can no longer dump the whole database: run pg_dump as a separate role that has pg_read_all_data'
+    when kind = 'role' then 'the worker loses these privileges: use another login role for work that needs them'
+    when kind = 'rule' then 'statements that rely on the rule write to the table itself'
+    when kind in ('whole', 'foreign', 'detaching') then 'queries on the parent no longer return the rows of that table'
+    when kind = 'subscription' then 'replication stops for every table of the subscription'
+  end as consequence
+from (
 select 'unguarded' as kind, case when e.there then format('%I.%I is not guarded for %s', w.nspname, w.relname, k.resource)
     else format('there is no table %I.%I', w.nspname, w.relname) end as door, 'open' as state,
   case when e.there then format('select fenceline.guard(%L, %L)', format('%I.%I', w.nspname, w.relname), k.resource)
@@ -90,17 +98,15 @@ select 'swapped', format(case when o.named is not null then 'another table took 
     else format('select fenceline.unguard(%s::regclass)', o.relid) end
   from own o where o.named is distinct from o.relid
 union all
-select 'trigger', format('%s: trigger %s is %s', d.called, d.tgname, case
-    when t.oid is null then 'missing'
-    when t.tgenabled = 'D' then 'disabled'
-    when t.tgenabled <> d.enabled then 'not enabled ' || case d.enabled when 'A' then 'always' else 'for logical apply' end
-    else 'modified' end), 'open',
-  format('select fenceline.guard(%L, %L)', d.name, d.resource)
-  from due d left join pg_trigger t on t.tgrelid = d.oid and t.tgname = d.tgname
-  where (t.tgtype, t.tgenabled, t.tgfoid, t.tgargs, t.tgattr::text) is distinct from
-      (d.tgtype, d.enabled::"char", to_regprocedure(d.function)::oid,
-        convert_to(d.resource, getdatabaseencoding()) || '\x00', '')
-    or t.tgqual is not null
+select 'trigger', format('%s: trigger %s is %s', p.called, d.name, d.problem), 'open',
+  format('select fenceline.guard(%L, %L)', own.name, own.resource)
+  from own cross join lateral @trigger_changes(own.relid, own.resource) d join part p on (p.root, p.oid) = (own.relid, d.relid)
+  where d.problem <> 'unexpected'
+union all
+select 'detaching', format('%s is partly detached: its rows have left %s', p.called, p.name), 'open',
+  format('do %L', format('begin perform fenceline.unguard(%L); alter table %s detach partition %s finalize; perform fenceline.guard(%1$L, %4$L); end',
+    p.name, w.called, p.called, p.resource))
+  from part p join pg_inherits i on i.inhrelid = p.oid and i.inhdetachpending join part w on w.oid = i.inhparent
 union all
 select 'whole', format('%s is a partition or child of %I.%I: writes through that parent are not checked', p.called, n.nspname, w.relname), 'open',
   case when w.relkind = 'p' then format('alter table %I.%I detach partition %s', n.nspname, w.relname, p.called)
@@ -121,10 +127,11 @@ select 'subscription', format('a subscription applies rows to %s: the guard reje
   format('alter subscription %I disable', s.subname)
   from part p join pg_subscription_rel sr on sr.srrelid = p.oid join pg_subscription s on s.oid = sr.srsubid
 union all
-select 'probe', format('the probe lacks privileges on %s', o.name), 'warning', case
-    when not has_schema_privilege('fenceline_prober', o.schema_id, 'USAGE')
-      then format('grant usage on schema %I to fenceline_prober', o.nspname)
-    else format('select fenceline.guard(%L, %L)', o.name, o.resource) end
+select 'probe', format('the probe lacks privileges on %s', o.name), 'warning', concat_ws('; ',
+    case when not has_schema_privilege('fenceline_prober', o.schema_id, 'USAGE')
+      then format('grant usage on schema %I to fenceline_prober', o.nspname) end,
+    case when not has_table_privilege('fenceline_prober', o.relid, 'UPDATE')
+      then format('select fenceline.guard(%L, %L)', o.name, o.resource) end)
   from own o where o.there and not (has_schema_privilege('fenceline_prober', o.schema_id, 'USAGE')
     and has_table_privilege('fenceline_prober', o.relid, 'UPDATE'))
 union all
@@ -139,33 +146,31 @@ select 'trust', format('any role with fenceline_worker can raise the high-water 
 select 'role', format('worker %s is a superuser and can disable the guard', w.called), 'open', format('alter role %s nosuperuser', w.called)
   from worker w where w.rolsuper
 union all
+-- No finding hides another, so one round of fixes is enough.
 select 'owner', format('worker %s can act as the owner of %s', w.called, p.called), 'open',
-    case when p.relowner = w.oid then format('alter table %s owner to current_user; grant select, insert, update, delete on %s to %s', p.called, p.called, w.called) ||
-      coalesce((select string_agg(format('; grant usage on sequence %s to %s', d.objid::regclass, w.called), '')
-        from pg_depend d join pg_class q on q.oid = d.objid and q.relkind = 'S'
-        where d.classid = 'pg_class'::regclass and d.refclassid = 'pg_class'::regclass and d.refobjid = p.oid and d.deptype = 'a'), '') else a.cut end
+  coalesce(a.cut, format('alter table %s owner to current_user; grant select, insert, update, delete, truncate, references on %1$s to %s', p.called, w.called) ||
+    coalesce((select string_agg(format('; grant usage, select on sequence %s.%I to %s', q.relnamespace::regnamespace, q.relname, w.called), '')
+      from pg_depend d join pg_class q on q.oid = d.objid and q.relkind = 'S'
+      where d.classid = 'pg_class'::regclass and d.refclassid = 'pg_class'::regclass and d.refobjid = p.oid and d.deptype in ('a', 'i')), ''))
   from worker w join reach a on a.worker = w.oid join part p on p.relowner = a.role
-  where not w.rolsuper
 union all
 select 'owner', format('worker %s can act as the owner of schema %s, and drop %s', w.called, o.nspname, o.name), 'open',
-    coalesce(a.cut, format('alter schema %I owner to current_user; grant usage on schema %I to %s', o.nspname, o.nspname, w.called))
+    coalesce(a.cut, format('alter schema %I owner to current_user; grant usage, create on schema %1$I to %s', o.nspname, w.called))
   from worker w join reach a on a.worker = w.oid join own o on o.there and o.nspowner = a.role
-  where not w.rolsuper and not exists (select from reach x where x.worker = w.oid and x.role = o.relowner)
 union all
 select 'owner', format('worker %s can create triggers on %s', w.called, p.called), 'open',
-    format('revoke trigger on %s from %s', p.called, (select string_agg(distinct coalesce(format('%I', r.rolname), 'public'), ', ')
-      from pg_class c cross join aclexplode(c.relacl) x left join pg_roles r on r.oid = x.grantee
-      where c.oid = p.oid and x.privilege_type = 'TRIGGER' and x.grantee <> c.relowner))
-  from worker w join part p on has_table_privilege(w.oid, p.oid, 'TRIGGER')
-  where not w.rolsuper and not exists (select from reach x where x.worker = w.oid and x.role = p.relowner)
+    format('revoke trigger on %s from %s', p.called, string_agg(distinct g.called, ', '))
+  from worker w join grantee g on g.worker = w.oid cross join part p join pg_class c on c.oid = p.oid
+    join aclexplode(c.relacl) x on x.grantee = g.role and x.privilege_type = 'TRIGGER' and x.grantee <> c.relowner
+  group by w.called, p.called
 union all
-select 'role', format('worker %s can act as %s', w.called, r.rolname), 'open', a.cut
-  from worker w join reach a on a.worker = w.oid join powerful r on r.oid = a.role
-  where not w.rolsuper
+select 'role', format('worker %s can act as %s', w.called, r.rolname), 'open',
+    coalesce(a.cut, format('revoke %I from %s; grant fenceline_worker to %2$s', r.rolname, w.called))
+  from worker w join reach a on a.worker = w.oid join powerful r on r.oid = a.role and r.oid <> w.oid
 union all
 select 'role', format('worker %s can grant itself other roles', w.called), 'open', format('alter role %s nocreaterole', w.called)
   from worker w join pg_roles r on r.oid = w.oid
-  where not w.rolsuper and r.rolcreaterole and current_setting('server_version_num')::integer < 160000
+  where r.rolcreaterole and current_setting('server_version_num')::integer < 160000
 union all
 -- Since PostgreSQL 16, an ADMIN-only member can grant itself the role.
 select distinct 'role', format('worker %s can grant itself %s', w.called, r.rolname), 'open', coalesce(a.cut, 'revoke admin option for ' || m.called)
@@ -174,17 +179,20 @@ select distinct 'role', format('worker %s can grant itself %s', w.called, r.roln
     and (r.oid in (select x.oid from powerful x) or exists (select from part p where p.relowner = r.oid) or exists (select from own o where o.nspowner = r.oid))
 union all
 select 'role', format('worker %s may run fenceline.%s', w.called, p.proname), 'open',
-  format('revoke execute on function %s from public, %s', p.oid::regprocedure, w.called)
-  from worker w join pg_proc p on p.pronamespace = 'fenceline'::regnamespace
-  where not w.rolsuper and p.proname in ('advance', 'reopen', 'guard', 'unguard', 'configure', 'register', 'unregister', 'take_over')
-    and has_function_privilege(w.oid, p.oid, 'EXECUTE')
-    and not exists (select from reach a join powerful r on r.oid = a.role where a.worker = w.oid)
+  format('revoke execute on function %s from %s', p.oid::regprocedure, string_agg(distinct g.called, ', '))
+  from worker w join grantee g on g.worker = w.oid join pg_proc p on p.pronamespace = 'fenceline'::regnamespace
+    join aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) x on x.grantee = g.role
+  where p.proname in ('advance', 'reopen', 'guard', 'unguard', 'configure', 'configure_policy', 'register', 'unregister', 'take_over')
+  group by w.called, p.oid, p.proname
 union all
-select 'role', format('worker %s can access the guard''s internal tables', w.called), 'open', format('revoke all on all tables in schema fenceline from public, %s', w.called)
-  from worker w where not w.rolsuper and (has_any_column_privilege(w.oid, 'fenceline.mark', 'SELECT')
-      or exists (select from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relkind = 'r'
-        and has_table_privilege(w.oid, c.oid, 'INSERT, UPDATE, DELETE, TRUNCATE, TRIGGER')))
-    and not exists (select from reach a join powerful r on r.oid = a.role where a.worker = w.oid)
+select 'role', format('worker %s can access the guard''s internal tables', w.called), 'open',
+    format('revoke all on all tables in schema fenceline from %s', string_agg(distinct g.called, ', '))
+  from worker w join grantee g on g.worker = w.oid join pg_class c on c.relnamespace = 'fenceline'::regnamespace and c.relkind = 'r'
+    cross join lateral (select c.relacl as acl, true as secret
+      union all select a.attacl, a.attname in ('secret', 'proof') from pg_attribute a where a.attrelid = c.oid) l
+    join aclexplode(l.acl) x on x.grantee = g.role
+  where x.privilege_type in ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'TRIGGER') or x.privilege_type = 'SELECT' and c.relname = 'mark' and l.secret
+  group by w.called
 union all
 select 'function', format(case when f.changed then 'functions of the schema fenceline are missing or modified: %s'
     else 'functions of the schema fenceline have an unexpected owner or EXECUTE privileges: %s' end, string_agg(f.name, ', ' order by f.name)), 'open', '-- run fenceline guard install'
@@ -208,7 +216,13 @@ select 'ddl', 'the owners of guarded tables can temporarily disable the guard or
   where (select count(*) from pg_event_trigger e join pg_proc p on p.oid = e.evtfoid join pg_roles r on r.oid = p.proowner
     where e.evtname in ('fenceline_ddl', 'fenceline_drop', 'fenceline_rewrite') and e.evtenabled = 'A'
       and p.pronamespace = 'fenceline'::regnamespace and p.proname = 'doorkeeper' and p.prosecdef
-      and r.rolsuper and md5(p.prosrc) = md5(:'ddl_guard')) < 3
+      and r.rolsuper and encode(sha256(convert_to(p.prosrc, 'UTF8')), 'hex') = any (string_to_array(:'ddl_guards', ' '))) < 3
+union all
+select 'backup', format('pg_dump fails for the database owner %s, which cannot read the schema fenceline', d.datdba::regrole), 'warning',
+  case when d.datdba in (select g.oid from granted g) then '-- run pg_dump as a separate role that has pg_read_all_data'
+    else '-- run fenceline guard install' end
+  from pg_database d where d.datname = current_database() and exists (select from pg_class c
+    where c.relnamespace = 'fenceline'::regnamespace and c.relkind in ('r', 'S') and not has_table_privilege(d.datdba, c.oid, 'SELECT'))
 union all
 select 'evict', 'sessions that block an ownership transfer cannot be terminated', 'warning', 'grant pg_signal_backend to fenceline_owner'
   where not pg_has_role('fenceline_owner', 'pg_signal_backend', 'USAGE')

@@ -2,11 +2,12 @@
 import { z } from "zod";
 import type { Database } from "../database.ts";
 import { migrations } from "../migrations.ts";
-import { ddlGuardBody } from "../schema/ddl-guard.ts";
+import { ddlGuardDigests } from "../schema/ddl-guard.ts";
 import { changedFunctions, newerVersionSql, installedVersionSql } from "../schema/functions.ts";
+import { inlineQueries } from "../schema/inline.ts";
 import { fill, type Statement } from "../sql.ts";
 import { sqlFile } from "../sql-file.ts";
-import type { TableName } from "./guard.ts";
+import { readSchemaVersion, type TableName } from "./guard.ts";
 
 /** In the order in which their fixes must be applied. */
 const kinds = [
@@ -15,6 +16,7 @@ const kinds = [
   "unguarded",
   "swapped",
   "trigger",
+  "detaching",
   "whole",
   "foreign",
   "rule",
@@ -26,6 +28,7 @@ const kinds = [
   "issuer",
   "trust",
   "version",
+  "backup",
   "evict",
   "prepared",
   "storage",
@@ -41,20 +44,30 @@ const row = z.object({
   state: z.enum(["open", "warning"]),
   /** Ready-to-run SQL that closes the bypass, or a SQL comment if it needs a CLI command or an operator's decision. */
   closeWith: z.string(),
+  /** What stops working after the fix. */
+  consequence: z
+    .string()
+    .nullable()
+    .transform((text) => text ?? undefined)
+    .optional(),
 });
 export type Bypass = z.infer<typeof row>;
 
 const latest = Math.max(...migrations.map(({ version }) => version));
 
 /** Lists the bypasses of one resource. `tables` are the declared tables, which must be guarded. */
-export const bypasses = (resource: string, tables: readonly TableName[] = []): Statement<Bypass> => ({
+export const bypasses = (
+  resource: string,
+  tables: readonly TableName[] = [],
+  version = latest,
+): Statement<Bypass> => ({
   text: fill(
-    sqlFile("statements/bypasses"),
+    inlineQueries(sqlFile("statements/bypasses"), version),
     {
       resource,
       tables: JSON.stringify(tables),
       kinds: kinds.join(" "),
-      ddl_guard: ddlGuardBody,
+      ddl_guards: ddlGuardDigests(version).join(" "),
     },
     {
       latest: String(latest),
@@ -67,8 +80,12 @@ export const bypasses = (resource: string, tables: readonly TableName[] = []): S
 });
 
 /** Returns an empty list if no bypass is found. @throws DatabaseError */
-export const findBypasses = (
+export const findBypasses = async (
   database: Pick<Database, "run">,
   resource: string,
   tables: readonly TableName[] = [],
-): Promise<Bypass[]> => database.run(bypasses(resource, tables));
+): Promise<Bypass[]> => {
+  const { text } = bypasses(resource, tables, await readSchemaVersion(database));
+  // Compiling this query would take far longer than running it.
+  return database.run({ text: `set local jit = off; ${text}`, row });
+};

@@ -1,5 +1,9 @@
 import { escapeIdentifier } from "pg";
 import { z } from "zod";
+import type { Database } from "../database.ts";
+import { migrations } from "../migrations.ts";
+import { installedVersionSql } from "../schema/functions.ts";
+import { inlineQueries } from "../schema/inline.ts";
 import { sql, type Statement } from "../sql.ts";
 
 export interface TableName {
@@ -11,10 +15,42 @@ export interface TableName {
 export const tableText = ({ schema, name }: TableName): string =>
   `${escapeIdentifier(schema)}.${escapeIdentifier(name)}`;
 
-/** Works without the `fenceline` schema. */
-export const tableExists = (table: TableName): Statement<{ exists: boolean }> => ({
-  text: sql`select to_regclass(${tableText(table)}) is not null as exists`,
-  row: z.object({ exists: z.boolean() }),
+/** Returns 0 if the guard is not installed. @throws DatabaseError */
+export const readSchemaVersion = async (database: Pick<Database, "run">): Promise<number> => {
+  const [row] = await database.run({
+    text: `select ${installedVersionSql(migrations)} as version`,
+    row: z.object({ version: z.int().nullable() }),
+  });
+  return row?.version ?? 0;
+};
+
+/** Returns no row if the relation does not exist. Works without the `fenceline` schema. */
+export const describeTable = ({
+  schema,
+  name,
+}: TableName): Statement<{ isTable: boolean; parent: string | null }> => ({
+  text: sql`select c.relkind in ('r', 'p') as "isTable",
+      (select min(i.inhparent::regclass::text) from pg_inherits i where i.inhrelid = c.oid) as parent
+    from pg_class c join pg_namespace n on n.oid = c.relnamespace where (n.nspname, c.relname) = (${schema}, ${name})`,
+  row: z.object({ isTable: z.boolean(), parent: z.string().nullable() }),
+});
+
+/** Lists a resource's tables whose triggers differ from the expected ones, and whether one has to be dropped. */
+export const outdatedTables = (
+  resource: string,
+  version: number,
+): Statement<TableName & { drops: boolean }> => ({
+  text:
+    inlineQueries(
+      `select n.nspname as schema, c.relname as name, bool_or(d.problem = 'unexpected') as drops
+      from fenceline.guarded own join pg_class c on c.oid = own.relid join pg_namespace n on n.oid = c.relnamespace
+        cross join lateral (select x.problem from @trigger_changes(own.relid, own.resource) x
+          union all select 'detached' from @detached_triggers(own.resource) x) d`,
+      version,
+    ) +
+    sql` where own.resource = ${resource} and parse_ident(own.name) = array[n.nspname, c.relname]::text[]
+      group by 1, 2 order by 1, 2`,
+  row: z.object({ schema: z.string(), name: z.string(), drops: z.boolean() }),
 });
 
 /** Lists resources that have at least one guarded table. */
@@ -36,6 +72,14 @@ export const unlistedTables: Statement<TableName & { resource: string }> = {
 };
 
 const nothing = z.object({ done: z.unknown() });
+
+/** Adds a table to the registry unless it is listed. Before version 5, registering it again waited for the holder. */
+export const registerTable = (table: TableName, resource: string): Statement<{ done?: unknown }> => ({
+  text: sql`select fenceline.register(${tableText(table)}::regclass, ${resource}) as done
+    where not exists (select from fenceline.guarded g where g.relid = ${tableText(table)}::regclass
+      and g.resource = ${resource} and parse_ident(g.name) = parse_ident(${tableText(table)}))`,
+  row: nothing,
+});
 
 /** Guards a table or repairs its guard. Requires table ownership and `fenceline_admin`. */
 export const guardTable = (table: TableName, resource: string): Statement<{ done?: unknown }> => ({
@@ -73,7 +117,7 @@ export type Probed = z.infer<typeof probed>;
  * server-side timeout keeps a hanging trigger from holding the session after the client disconnects.
  */
 export const probe = (resource: string): Statement<Probed> => ({
-  text: sql`set local statement_timeout = '8s';
+  text: sql`set local statement_timeout = '8s'; set local jit = off;
     select relation, missing, stale, current from fenceline.probe(${resource})`,
   row: probed,
 });

@@ -289,6 +289,8 @@ export interface OwnerBypass {
   reportedKinds: readonly string[];
   /** Whether the DDL guard rejects the command. */
   blockedByDdlGuard?: true;
+  /** The DDL guard adds the missing triggers, so the write is rejected. */
+  guardedByDdlGuard?: true;
 }
 
 export const ownerBypasses: readonly OwnerBypass[] = [
@@ -369,15 +371,17 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     shape: partitioned,
     open: ({ table }) =>
       `create table ${table}_new partition of ${table} for values from (2000) to (3000); truncate ${table}_new`,
+    guardedByDdlGuard: true,
     reportedKinds: ["trigger"],
   },
   {
-    name: "ATTACH PARTITION of a populated table",
+    name: "ATTACH PARTITION of a populated table, then TRUNCATE of it",
     who: "owner",
     shape: partitioned,
     open: ({ table }) =>
       `create table ${table}_new (like ${table}); insert into ${table}_new values (2001, 'x');
-       alter table ${table} attach partition ${table}_new for values from (2000) to (3000)`,
+       alter table ${table} attach partition ${table}_new for values from (2000) to (3000); truncate ${table}_new`,
+    guardedByDdlGuard: true,
     reportedKinds: ["trigger"],
   },
   {
@@ -420,6 +424,7 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     shape: inherited,
     open: ({ table }) =>
       `create table ${table}_new () inherits (${table}); insert into ${table}_new values (9, 'x')`,
+    guardedByDdlGuard: true,
     reportedKinds: ["trigger"],
   },
   {
@@ -451,6 +456,18 @@ export const ownerBypasses: readonly OwnerBypass[] = [
     who: "administrator",
     open: () => "alter role worker createrole",
     reportedKinds: ["role"],
+  },
+  {
+    name: "a worker with fenceline_migrator",
+    who: "administrator",
+    open: () => "grant fenceline_migrator to worker",
+    reportedKinds: ["role"],
+  },
+  {
+    name: "all table privileges for PUBLIC",
+    who: "owner",
+    open: ({ table }) => `grant all on ${table} to public`,
+    reportedKinds: ["owner"],
   },
   {
     name: "a worker that may advance",

@@ -23,7 +23,7 @@ begin
         if m.mode = 'Once' then
           update fenceline.mark k set used = k.granted, used_by = pg_current_xact_id() where k.id = m.id;
         end if;
-        perform fenceline.touch(g.relid);
+        perform fenceline.probe_write(g.relid, $1);
         raise exception using errcode = 'FNC00';
       exception when others or assert_failure or query_canceled then
         -- Locks of a session outlive what is rolled back: a trigger could leave one to the issuer, whom evict spares.

@@ -1,0 +1,10 @@
+-- The guarded table that $1 is, or is a partition or child of. A registered OID counts only with the registered name or
+-- the trigger, because another table may have the OID of a dropped one.
+
+with recursive up as (select $1 as oid union select h.inhparent from up join pg_inherits h on h.inhrelid = up.oid)
+select g.relid from up join fenceline.guarded g on g.relid = up.oid
+  join pg_class k on k.oid = up.oid join pg_namespace m on m.oid = k.relnamespace
+where parse_ident(g.name) = array[m.nspname, k.relname]::text[]
+  or exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement'
+    and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00')
+limit 1
