@@ -1422,10 +1422,10 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Leases record ownership. Only operators delete them, and a policy denies writes to unrelated Leases.
+  # Leases record ownership. Policies deny writes to unrelated Leases, and limit delete to the Leases of keys.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, list, watch, create, update]
+    verbs: [get, list, watch, create, update, delete]
   # A policy limits patch to the backup annotation.
   - apiGroups: [fenceline.dev]
     resources: [fencedresources, fencedtasks]
@@ -1765,6 +1765,37 @@ spec:
       message: "deleting this CRD deletes every FencedTask with its result and checkpoint. To confirm: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
       reason: Forbidden
 ---
+# Source: fenceline/templates/policies/key-leases.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: key-leases.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: A key without a Lease is granted at once, so only Fenceline and namespace deletion remove the Lease of a key whose holder may still be running.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+        - key: fenceline.dev/key-of
+          operator: Exists
+    resourceRules:
+      - apiGroups:
+          - coordination.k8s.io
+        apiVersions:
+          - v1
+        operations:
+          - DELETE
+        resources:
+          - leases
+  validations:
+    - expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller'] || oldObject.?spec.?holderIdentity.orValue('') == '' && oldObject.metadata.?annotations[?'fenceline.dev/loss'].orValue('') == '' || has(namespaceObject.metadata.deletionTimestamp)
+      message: 'the holder of this key may still be running: use "fenceline release --force --key", and Fenceline deletes the Lease once it is idle'
+      reason: Forbidden
+---
 # Source: fenceline/templates/policies/leases.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
@@ -1870,6 +1901,36 @@ spec:
       reason: Forbidden
     - expression: request.operation != 'UPDATE' || oldObject.metadata.?labels[?'fenceline.dev/task'].hasValue() && object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])
       message: Fenceline does not adopt existing Jobs
+      reason: Forbidden
+---
+# Source: fenceline/templates/policies/own-lease-deletions.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: own-lease-deletions.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Fenceline's accounts delete only the Leases of keys.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - coordination.k8s.io
+        apiVersions:
+          - v1
+        operations:
+          - DELETE
+        resources:
+          - leases
+  matchConditions:
+    - name: ours
+      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
+  validations:
+    - expression: oldObject.metadata.?labels[?'fenceline.dev/key-of'].hasValue()
+      message: Fenceline deletes only Leases with the label fenceline.dev/key-of
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/own-leases.yaml
@@ -2555,6 +2616,18 @@ spec:
   validationActions:
     - Deny
 ---
+# Source: fenceline/templates/policies/key-leases.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: key-leases.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: key-leases.fenceline.dev
+  validationActions:
+    - Deny
+---
 # Source: fenceline/templates/policies/leases.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -2576,6 +2649,18 @@ metadata:
     app.kubernetes.io/name: fenceline
 spec:
   policyName: own-jobs.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/own-lease-deletions.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: own-lease-deletions.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: own-lease-deletions.fenceline.dev
   validationActions:
     - Deny
 ---

@@ -74,10 +74,10 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
 rules:
-  # Leases record ownership. Only operators delete them, and a policy denies writes to unrelated Leases.
+  # Leases record ownership. Policies deny writes to unrelated Leases, and limit delete to the Leases of keys.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, list, watch, create, update]
+    verbs: [get, list, watch, create, update, delete]
   # A policy limits patch to the backup annotation.
   - apiGroups: [fenceline.dev]
     resources: [fencedresources, fencedtasks]

@@ -1,6 +1,6 @@
 import type { ConditionReason } from "../api/names.ts";
 import type { ResourceSpec } from "../core/resource.ts";
-import type { Boundary } from "./port.ts";
+import type { Boundary, KeyMarks } from "./port.ts";
 
 /** Why a boundary is unusable, as reported in the BoundaryGuarded condition. */
 export interface BoundaryFailure {
@@ -21,6 +21,14 @@ export type BoundaryAccess =
   | ({ kind: "unready" } & BoundaryFailure);
 
 export type ReadyBoundary = Extract<BoundaryAccess, { kind: "ready" }>;
+
+export type UsableBoundary = Exclude<BoundaryAccess, { kind: "unready" }>;
+
+/** @throws if the type does not support keys. The registry never reports such a boundary as ready for a keyed resource. */
+export const requireKeyMarks = ({ keys }: Boundary): KeyMarks => {
+  if (keys === undefined) throw new Error("this boundary type does not support keys");
+  return keys;
+};
 
 export interface FindOptions {
   /** Read the credential again instead of using the cached one. */

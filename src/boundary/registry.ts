@@ -38,6 +38,12 @@ export const makeBoundaries = (drivers: Drivers): Boundaries => ({
       };
     const reached = await driver(resource, options);
     if (reached.kind === "unready") return reached;
+    if (resource.keys !== undefined && (reached.boundary.keys === undefined || advance !== "OnGrant"))
+      return {
+        kind: "unready",
+        reason: "BoundaryNotSupported",
+        message: `boundary type ${type} with advance ${advance} does not support spec.keys: change spec.boundary`,
+      };
     return {
       kind: "ready",
       hash: boundaryHash(leaseUid, resource, reached.through),

@@ -155,7 +155,7 @@ describe("acquire", () => {
     const { world, one } = await start();
     await one.acquire(a);
     const { object } = await world.lease();
-    const annotations = { ...object.metadata.annotations, "fenceline.dev/format": "2" };
+    const annotations = { ...object.metadata.annotations, "fenceline.dev/format": "3" };
     await world.admin.update(leaseKind, {
       ...object,
       metadata: { ...object.metadata, annotations },
@@ -166,7 +166,7 @@ describe("acquire", () => {
     expect(await one.renew(a, 1n)).toMatchObject(newer);
     expect(await one.release(a, 1n)).toMatchObject(newer);
     expect(await one.force("stuck")).toMatchObject(newer);
-    expect((await world.lease()).view.format).toBe(2);
+    expect((await world.lease()).view.format).toBe(3);
   });
 });
 

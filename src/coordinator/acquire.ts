@@ -18,26 +18,33 @@
 import { claim, renewed, validTokenRange } from "../core/lease.ts";
 import { takeableAt } from "../core/observation.ts";
 import type { ResourceSpec } from "../core/resource.ts";
-import { keyOf } from "../kube/leases.ts";
+import { keyOf, lockId } from "../kube/leases.ts";
 import { type AcquireStep, again, done, formatTooNew, notOwner, refuse, notWritten } from "./responses.ts";
 import { advanceBoundary, resolveBoundary } from "./boundary.ts";
 import { commitGrant } from "./commit.ts";
 import type { Acquisition, CoordinatorDeps } from "./deps.ts";
+import { resolveKeyBoundary } from "./key-binding.ts";
 import { type CachedLease, readFresh, renewalDurationSeconds } from "./lease-cache.ts";
 
 /** Runs one try from step 1. Throws KubeError if a read from the API server fails. */
 export const tryAcquire = async (deps: CoordinatorDeps, acquisition: Acquisition): Promise<AcquireStep> => {
   const { resource, me } = acquisition;
   const cached = deps.cache.isSynced(resource) ? deps.cache.get(resource) : undefined;
-  const known = cached ?? (await readFresh(deps, resource));
+  // A key that is not cached is most likely new. If its Lease does exist, the creation fails and reads it.
+  const isNewKey =
+    resource.key !== undefined &&
+    deps.cache.isSynced(resource) &&
+    deps.cache.keys(resource).size < (resource.keys?.maxLive ?? 0);
+  const known = cached ?? (isNewKey ? undefined : await readFresh(deps, resource));
   const found = claim(known?.lease.view, me);
-  if (known === undefined || found.kind === "absent") return createEmpty(deps, acquisition);
+  if (known === undefined || found.kind === "absent")
+    return resource.key === undefined ? createEmpty(deps, acquisition) : createForKey(deps, acquisition);
   switch (found.kind) {
     case "foreign":
       return done(
         refuse(
           "not_ready",
-          `the Lease of ${keyOf(resource)} belongs to another program: delete it if it is unused, or use a FencedResource with another name`,
+          `the Lease of ${lockId(resource)} belongs to another program: delete it if it is unused, or use a FencedResource with another name`,
           {
             condition: "LeaseBound/ForeignLease",
           },
@@ -65,6 +72,8 @@ const neverGranted = async (
   known: CachedLease,
 ): Promise<boolean> => {
   if (known.lease.view.unclean || validTokenRange(known.lease.view) !== undefined) return false;
+  // The Lease of a key is deleted only after the waits of a takeover, so its replacement is clean.
+  if (resource.keys !== undefined) return true;
   const sequence = await deps.storeOf(resource)?.read(keyOf(resource));
   if (sequence?.state === "open") return !sequence.sealed && sequence.ceiling === sequence.base;
   // If the sequence is not open, reserving a token fails with the reason. An unavailable store proves nothing.
@@ -76,18 +85,34 @@ const createEmpty = async (deps: CoordinatorDeps, { resource }: Acquisition): Pr
   if (created.outcome === "ok") deps.cache.put(resource, created.object);
   else if (created.outcome === "refused")
     return done(
-      refuse("not_ready", `the Lease of ${keyOf(resource)} cannot be created: ${created.message}`, {
+      refuse("not_ready", `the Lease of ${lockId(resource)} cannot be created: ${created.message}`, {
         condition: "LeaseBound/LeaseRefused",
       }),
     );
   else if ((await readFresh(deps, resource))?.lease.view.terminating)
     return done(
-      refuse("not_ready", `the Lease of ${keyOf(resource)} is being deleted`, {
+      refuse("not_ready", `the Lease of ${lockId(resource)} is being deleted`, {
         condition: "LeaseBound/LeaseMissing",
         retryAfterMs: 1000,
       }),
     );
   return again;
+};
+
+const suspended = (resource: ResourceSpec): AcquireStep =>
+  done(
+    refuse("not_ready", `${keyOf(resource)} is suspended: set spec.suspend to false`, {
+      condition: "Ready/Suspended",
+    }),
+  );
+
+/** Checks the resource first, so that requests that cannot be granted leave no Leases behind. */
+const createForKey = async (deps: CoordinatorDeps, acquisition: Acquisition): Promise<AcquireStep> => {
+  const { resource } = acquisition;
+  if (resource.suspended) return suspended(resource);
+  const resolved = await resolveKeyBoundary(deps, resource);
+  if ("outcome" in resolved) return done(resolved);
+  return acquisition.admitKey(() => createEmpty(deps, acquisition));
 };
 
 const takeOrWait = async (
@@ -104,12 +129,7 @@ const takeOrWait = async (
     fenced: resource.guarantee === "Fenced",
   });
   if (deps.clock.mono() < until) return { step: "wait", until };
-  if (resource.suspended)
-    return done(
-      refuse("not_ready", `${keyOf(resource)} is suspended: set spec.suspend to false`, {
-        condition: "Ready/Suspended",
-      }),
-    );
+  if (resource.suspended) return suspended(resource);
   const yielded = acquisition.yieldUntil(until);
   if (yielded !== undefined) return { step: "yield", until: yielded };
   const bound = await resolveBoundary(deps, acquisition, view);

@@ -1,20 +1,30 @@
 /** Resolves the boundary that guards a Lease, and advances it before a token is returned (step 4 of acquire.ts). */
-import type { BoundaryAccess } from "../boundary/access.ts";
+import type { Boundary, KeyAdvance } from "../boundary/port.ts";
+import { requireKeyMarks } from "../boundary/access.ts";
 import { maxPlausibleGap, claim, grant, grantedToken, type LeaseView, lossReason } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import { elapsed } from "../core/time.ts";
 import { renewAfterMs } from "../core/timing.ts";
 import { higher, type Token } from "../core/token.ts";
 import { keyOf } from "../kube/leases.ts";
-import { type AcquireStep, done, type Granted, type Refusal, refuse, unknownResource } from "./responses.ts";
+import {
+  type AcquireStep,
+  describeBoundary,
+  done,
+  keyMismatch,
+  unguarded,
+  type Granted,
+  type Refusal,
+  refuse,
+  unknownResource,
+} from "./responses.ts";
 import { ceilingOf, reserveToken } from "./choose-token.ts";
-import type { Acquisition, CoordinatorDeps } from "./deps.ts";
+import type { Acquisition, CoordinatorDeps, ResolvedBoundary } from "./deps.ts";
+import { isStillBound, resolveKeyBoundary } from "./key-binding.ts";
 import { type CachedLease, readFresh, renewalDurationSeconds } from "./lease-cache.ts";
 
-type UsableBoundary = Exclude<BoundaryAccess, { kind: "unready" }>;
-
 /** An acquisition with the boundary that its grant applies to. */
-export type BoundAcquisition = Acquisition & { access: UsableBoundary };
+export type BoundAcquisition = Acquisition & ResolvedBoundary;
 
 /**
  * Returns the boundary if it matches the one recorded in the Lease. On a mismatch, the resource and its credential are
@@ -24,7 +34,8 @@ export const resolveBoundary = async (
   deps: CoordinatorDeps,
   { resource }: Acquisition,
   view: LeaseView,
-): Promise<{ resource: ResourceSpec; access: UsableBoundary } | Refusal> => {
+): Promise<ResolvedBoundary | Refusal> => {
+  if (resource.key !== undefined) return resolveKeyBoundary(deps, resource);
   const of = async (spec: ResourceSpec, fresh: boolean) => ({
     spec,
     access: await deps.boundaries.find(spec, view.uid, { fresh }),
@@ -33,32 +44,14 @@ export const resolveBoundary = async (
   if (seen.access.kind === "unready" || seen.access.hash !== view.boundary) {
     const fresh = await deps.resources.fresh(resource);
     if (fresh === undefined || fresh.deleted) return unknownResource(keyOf(resource));
+    const mismatch = keyMismatch(fresh, undefined);
+    if (mismatch !== undefined) return mismatch;
     seen = await of(fresh, true);
   }
   if (seen.access.kind === "unready")
     return refuse("not_ready", seen.access.message, { condition: `BoundaryGuarded/${seen.access.reason}` });
   if (seen.access.hash !== view.boundary) return unguarded(seen.spec);
-  return { resource: seen.spec, access: seen.access };
-};
-
-/** Describes a resource's boundary for messages. */
-const describeBoundary = (resource: ResourceSpec): string =>
-  `the boundary of ${keyOf(resource)} (${resource.boundary.name})`;
-
-/** The error for a boundary that is not guarded yet. It is retryable unless the controller has reported a problem. */
-export const unguarded = (resource: ResourceSpec): Refusal => {
-  const { trouble } = resource.boundary;
-  const condition = "BoundaryGuarded/BoundaryNotInstalled";
-  return trouble === undefined
-    ? refuse(
-        "not_ready",
-        `${describeBoundary(resource)} is not guarded for this Lease yet: wait for the controller to set it up`,
-        {
-          condition,
-          retryAfterMs: 1000,
-        },
-      )
-    : refuse("not_ready", `${describeBoundary(resource)} is not ready: ${trouble}`, { condition });
+  return { resource: { ...seen.spec, key: undefined }, access: seen.access };
 };
 
 /** Timeout for counting unresolved side effects. The grant is valid without the count. */
@@ -66,6 +59,13 @@ const effectCountTimeoutMs = 500;
 
 /** Maximum boundary advances per request. After that, the caller must retry. */
 const maxAdvanceTries = 4;
+
+const advanceMark = async (
+  boundary: Boundary,
+  { resource: { key }, me }: Acquisition,
+  token: Token,
+): Promise<KeyAdvance> =>
+  key === undefined ? boundary.advance(token, me) : requireKeyMarks(boundary).advance(key, token, me);
 
 /**
  * Advances the boundary (step 4) and builds the response. Every path that returns a token must call this. [R]
@@ -81,13 +81,13 @@ export const advanceBoundary = async (
   const { resource, me, access } = guarded;
   const key = keyOf(resource);
   let { view } = committed.lease;
-  if (access.kind === "none" || !access.onGrant) return done(await buildGrant(guarded, view, false));
+  if (access.kind === "none" || !access.onGrant) return done(await confirmGrant(deps, guarded, view, false));
   for (let round = 0; round < maxAdvanceTries; round += 1) {
     const token = grantedToken(view);
     const started = deps.clock.mono();
-    const advanced = await access.boundary.advance(token, me);
+    const advanced = await advanceMark(access.boundary, guarded, token);
     deps.metrics.advanceDuration.observe(elapsed(started, deps.clock.mono()) / 1000);
-    if (advanced.outcome === "ok") return done(await buildGrant(guarded, view, true));
+    if (advanced.outcome === "ok") return done(await confirmGrant(deps, guarded, view, true));
     if (advanced.outcome === "closed")
       return done(
         refuse(
@@ -118,10 +118,11 @@ export const advanceBoundary = async (
           reason: now === undefined ? "deleted" : lossReason(now.lease.view, me),
         }),
       );
-    if (now.lease.view.boundary !== access.hash) return done(unguarded(resource));
+    if (resource.key === undefined && now.lease.view.boundary !== access.hash)
+      return done(unguarded(resource));
     view = now.lease.view;
     if (grantedToken(view) !== token) continue;
-    const raised = await grantAboveMark(deps, guarded, now, advanced.mark);
+    const raised = await grantAboveMark(deps, guarded, now, advanced);
     if ("outcome" in raised) return done(raised);
     view = raised;
   }
@@ -130,13 +131,17 @@ export const advanceBoundary = async (
   );
 };
 
-/** Commits a token above the high-water mark, after the boundary revealed a rollback of the Lease or the sequence. */
+/**
+ * Commits a token above the high-water mark, after the boundary revealed a rollback of the Lease or the sequence. The
+ * same step routinely lifts a key above the floor.
+ */
 const grantAboveMark = async (
   deps: CoordinatorDeps,
   { resource, me, note }: BoundAcquisition,
   now: CachedLease,
-  mark: Token,
+  rejection: Extract<KeyAdvance, { outcome: "refused" | "below_floor" }>,
 ): Promise<LeaseView | Refusal> => {
+  const mark = rejection.outcome === "refused" ? rejection.mark : rejection.floor;
   const key = keyOf(resource);
   const { view } = now.lease;
   if (mark > ceilingOf(view) + maxPlausibleGap)
@@ -147,10 +152,11 @@ const grantAboveMark = async (
         condition: "TokensConsistent/ImplausibleMark",
       },
     );
-  deps.log.warn(
-    { resource: key, token: mark },
-    "the high-water mark is ahead of the Lease; raising the sequence",
-  );
+  if (rejection.outcome === "refused")
+    deps.log.warn(
+      { resource: key, token: mark },
+      "the high-water mark is ahead of the Lease; raising the sequence",
+    );
   const block = await reserveToken(deps, resource, higher(mark, resource.floor));
   if ("outcome" in block) return block;
   const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);
@@ -170,6 +176,22 @@ const grantAboveMark = async (
       });
 };
 
+const confirmGrant = async (
+  deps: CoordinatorDeps,
+  guarded: BoundAcquisition,
+  view: LeaseView,
+  advanced: boolean,
+): Promise<Granted | Refusal> => {
+  const { resource, boundBy } = guarded;
+  if (boundBy !== undefined && !(await isStillBound(deps, resource, boundBy)))
+    return refuse(
+      "outcome_unknown",
+      `${describeBoundary(resource)} was rebound during the grant: retry with the same attempt`,
+      { retryAfterMs: 200 },
+    );
+  return buildGrant(guarded, view, advanced);
+};
+
 const buildGrant = async (
   { resource, me, access }: BoundAcquisition,
   view: LeaseView,
@@ -179,7 +201,7 @@ const buildGrant = async (
   // Count after the advance, when earlier holders can no longer start a side effect.
   const effects =
     access.kind === "ready"
-      ? await access.boundary.openEffects?.({ withinMs: effectCountTimeoutMs })
+      ? await access.boundary.openEffects?.({ key: resource.key, withinMs: effectCountTimeoutMs })
       : undefined;
   return {
     outcome: "granted",

@@ -22,7 +22,8 @@ export const chooseToken = async (
   resource: ResourceSpec,
   view: LeaseView,
 ): Promise<ReservedToken | Refusal> => {
-  const suspect = deps.cache.regression(resource);
+  // key-binding.ts repairs a rollback for all keys together.
+  const suspect = resource.keys === undefined ? deps.cache.regression(resource) : undefined;
   const next =
     suspect === undefined
       ? spend(view, resource.floor)

@@ -2,8 +2,8 @@
 import { claim, grant } from "../core/lease.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import { type FencedLease, heldSeconds } from "../kube/leases.ts";
-import { type AcquireStep, again, done, notWritten } from "./responses.ts";
-import { advanceBoundary, type BoundAcquisition, unguarded } from "./boundary.ts";
+import { type AcquireStep, again, done, notWritten, unguarded } from "./responses.ts";
+import { advanceBoundary, type BoundAcquisition } from "./boundary.ts";
 import { chooseToken } from "./choose-token.ts";
 import type { CoordinatorDeps } from "./deps.ts";
 import { type CachedLease, readFresh } from "./lease-cache.ts";
@@ -24,6 +24,8 @@ export const commitGrant = async (
     return { step: "abandoned" };
   }
   const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);
+  // A short first duration would cost each use of a key an extra renewal. A lost response blocks only that key.
+  if (resource.key !== undefined) change.durationSeconds = resource.durationSeconds;
   const written = await deps.leases.write(resource, known.lease, change);
   switch (written.outcome) {
     case "ok": {
@@ -37,7 +39,7 @@ export const commitGrant = async (
       const now = await readFresh(deps, resource);
       const view = now?.lease.view;
       if (now === undefined || view === undefined || claim(view, me).kind !== "mine") return again;
-      if (view.boundary !== access.hash) return done(unguarded(resource));
+      if (resource.key === undefined && view.boundary !== access.hash) return done(unguarded(resource));
       return advanceBoundary(deps, guarded, now);
     }
     case "refused":

@@ -7,14 +7,15 @@
  */
 import { maxAcquireWaitMs } from "../api/http.ts";
 import { type HolderNote, holderId } from "../core/lease.ts";
-import type { ResourceSpec } from "../core/resource.ts";
 import { after, elapsed } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import { KubeError } from "../kube/errors.ts";
-import { keyOf, type ResourceName } from "../kube/leases.ts";
+import { keyOf, lockId, type LockName } from "../kube/leases.ts";
+import { makeReservationBatcher } from "../token-store/batch.ts";
 import {
   type Caller,
   type Granted,
+  keyMismatch,
   type Refusal,
   refuse,
   type Released,
@@ -22,14 +23,14 @@ import {
   unknownResource,
 } from "./responses.ts";
 import { blockedBy } from "./blocked-by.ts";
-import type { CoordinatorDeps } from "./deps.ts";
+import type { CoordinatorDeps, LockSpec } from "./deps.ts";
 import type { PeerWaiters } from "./peer-waiters.ts";
 import { force, release, renew } from "./renew-release.ts";
 import { draining, makeTurns } from "./turns.ts";
 import { makeWaitQueues, type WaitLimits, type WaitListener } from "./wait-queue.ts";
 
 export interface AcquireCall {
-  resource: ResourceName;
+  resource: LockName;
   caller: Caller;
   note: HolderNote | undefined;
   /** Maximum time to wait, in milliseconds. */
@@ -42,12 +43,12 @@ export interface AcquireCall {
 export interface Coordinator {
   /** `signal` is aborted when the caller disconnects. Nothing is then committed, and its queue position is kept briefly. */
   acquire(call: AcquireCall, signal: AbortSignal): Promise<Granted | Refusal>;
-  renew(resource: ResourceName, caller: Caller, token: Token): Promise<Renewed | Refusal>;
-  release(resource: ResourceName, caller: Caller, token: Token): Promise<Released | Refusal>;
+  renew(resource: LockName, caller: Caller, token: Token): Promise<Renewed | Refusal>;
+  release(resource: LockName, caller: Caller, token: Token): Promise<Released | Refusal>;
   /** Force-releases the lease and records `by` and `reason`. */
-  force(resource: ResourceName, by: string, reason: string): ReturnType<typeof force>;
+  force(resource: LockName, by: string, reason: string): ReturnType<typeof force>;
   /** Number of waiting attempts on this replica. */
-  waiting(resource: ResourceName): number;
+  waiting(resource: LockName): number;
   /** Rejects current waiters and new acquires. Renewals and releases are still served. */
   drain(): void;
 }
@@ -68,23 +69,39 @@ export const callerName = ({ caller, note }: AcquireCall): string =>
 export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptions = {}): Coordinator => {
   const { clock, metrics, resources } = deps;
   const stop = new AbortController();
+  const measureWaiters = (): void => metrics.acquireWaiters.set(waiters.total() + keyWaiters.total());
   const waiters = makeWaitQueues(
     clock,
     (resource, waiting, first) => {
-      metrics.acquireWaiters.set(waiters.total());
+      measureWaiters();
       options.onWaiting?.(resource, waiting, first);
     },
     options.limits,
   );
+  // Waiters for keys are not reported in the status or in events, which would cost writes per key.
+  const keyWaiters = makeWaitQueues(clock, measureWaiters, options.limits);
+  const queuesOf = ({ key }: LockName) => (key === undefined ? waiters : keyWaiters);
 
   /** Returns undefined only after an uncached read has confirmed that the resource does not exist. */
-  const find = async (name: ResourceName): Promise<ResourceSpec | undefined> => {
+  const find = async (name: LockName): Promise<LockSpec | undefined> => {
     const cached = resources.cached(name);
-    const found = cached === undefined || cached.deleted ? await resources.fresh(name) : cached;
-    return found?.deleted ? undefined : found;
+    const found =
+      cached === undefined || cached.deleted || keyMismatch(cached, name.key)
+        ? await resources.fresh(name)
+        : cached;
+    return found === undefined || found.deleted ? undefined : { ...found, key: name.key };
   };
 
   const takeTurns = makeTurns(deps, { waiters, peers: options.peers, find, stopping: stop.signal });
+  const batched = makeReservationBatcher();
+  const storeOf: CoordinatorDeps["storeOf"] = (resource) => {
+    const store = deps.storeOf(resource);
+    return store && batched(store);
+  };
+  const takeKeyTurns = makeTurns(
+    { ...deps, storeOf },
+    { waiters: keyWaiters, peers: undefined, find, stopping: stop.signal },
+  );
 
   const acquire = async (call: AcquireCall, gone: AbortSignal): Promise<Granted | Refusal> => {
     if (stop.signal.aborted) return draining();
@@ -92,20 +109,24 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
     const { resource, note } = call;
     const me = holderId(call.caller.identity, call.caller.attempt);
     const signal = AbortSignal.any([gone, stop.signal]);
-    const ticket = waiters.join(keyOf(resource), {
+    const ticket = queuesOf(resource).join(lockId(resource), {
       me,
       identity: call.caller.identity,
       name: callerName(call),
       since: after(clock.mono(), -(call.waitedMs ?? 0)),
     });
     if (ticket === undefined)
-      return refuse("overloaded", `too many attempts are waiting for ${keyOf(resource)}: retry later`, {
+      return refuse("overloaded", `too many attempts are waiting for ${lockId(resource)}: retry later`, {
         retryAfterMs: 5000,
       });
     try {
-      const answer = await takeTurns({ resource, me, note, signal }, ticket, deadline, () =>
-        options.onWait?.(call, blockedBy(deps.cache.get(resource), resources.cached(resource), clock)),
-      );
+      const request = { resource, me, note, signal };
+      const answer =
+        resource.key !== undefined
+          ? await takeKeyTurns(request, ticket, deadline, () => {})
+          : await takeTurns(request, ticket, deadline, () =>
+              options.onWait?.(call, blockedBy(deps.cache.get(resource), resources.cached(resource), clock)),
+            );
       // Only a caller that is still waiting keeps its queue position.
       if (answer.outcome !== "refused" || answer.code !== "busy" || call.waitMs === 0) ticket.leave();
       // A shorter poll is normally the end of the caller's timeout.
@@ -117,7 +138,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
   };
 
   /** Reports a failed API server read as retryable, so that callers do not mistake it for a rejection. */
-  const unavailable = (error: unknown, resource: ResourceName): Refusal => {
+  const unavailable = (error: unknown, resource: LockName): Refusal => {
     if (!(error instanceof KubeError)) throw error;
     const { message } = error;
     deps.log.warn({ resource: keyOf(resource), error: message }, "the API server is unavailable");
@@ -125,7 +146,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
   };
 
   const timed = async <A extends { outcome: string }>(
-    resource: ResourceName,
+    resource: LockName,
     run: () => Promise<A | Refusal>,
     report: (outcome: string, seconds: number) => void,
   ): Promise<A | Refusal> => {
@@ -159,7 +180,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
             return refuse("lost", `there is no FencedResource ${keyOf(name)} any more`, {
               reason: "deleted",
             });
-          return renew(deps, resource, caller, token);
+          return keyMismatch(resource, name.key) ?? renew(deps, resource, caller, token);
         },
         (outcome, seconds) => {
           metrics.renewTotal.inc({ outcome });
@@ -170,7 +191,11 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
     release: (name, caller, token) =>
       timed<Released>(
         name,
-        () => release(deps, name, caller, token),
+        async () => {
+          // A release works even if the resource was deleted.
+          const resource = resources.cached(name);
+          return (resource && keyMismatch(resource, name.key)) ?? release(deps, name, caller, token);
+        },
         (outcome) => {
           metrics.releaseTotal.inc({ outcome });
         },
@@ -180,11 +205,13 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
       const resource = await find(name).catch((error: unknown) => unavailable(error, name));
       if (resource === undefined) return unknownResource(keyOf(name));
       if ("outcome" in resource) return resource;
-      deps.log.warn({ resource: keyOf(name), by, reason }, "force-release requested");
+      const mismatch = keyMismatch(resource, name.key);
+      if (mismatch !== undefined) return mismatch;
+      deps.log.warn({ resource: keyOf(name), key: name.key, by, reason }, "force-release requested");
       return force(deps, name, `${by}: ${reason}`).catch((error: unknown) => unavailable(error, name));
     },
 
-    waiting: (resource) => waiters.count(keyOf(resource)),
+    waiting: (resource) => queuesOf(resource).count(lockId(resource)),
 
     drain() {
       stop.abort();

@@ -1,5 +1,5 @@
-import type { Boundaries } from "../boundary/access.ts";
-import type { HolderId, HolderNote } from "../core/lease.ts";
+import type { Boundaries, UsableBoundary } from "../boundary/access.ts";
+import type { HolderId, HolderNote, LeaseView } from "../core/lease.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Leases, ResourceName } from "../kube/leases.ts";
@@ -7,6 +7,7 @@ import type { RuntimeDeps } from "../runtime/deps.ts";
 import type { Metrics } from "../runtime/metrics.ts";
 import type { SequenceStore } from "../token-store/port.ts";
 import type { LeaseCache } from "./lease-cache.ts";
+import type { AcquireStep } from "./responses.ts";
 
 /** Reads FencedResources. */
 export interface ResourceReader {
@@ -26,9 +27,22 @@ export interface CoordinatorDeps extends RuntimeDeps {
   metrics: Metrics;
 }
 
+/** A resource, with the key that a request names. */
+export type LockSpec = ResourceSpec & { key: string | undefined };
+
+/** The boundary that a grant applies to. */
+export interface ResolvedBoundary {
+  resource: LockSpec;
+  access: UsableBoundary;
+  /** For a key: the version of the resource's own Lease that is bound to this boundary. */
+  boundBy?: LeaseView;
+}
+
 /** An acquisition in progress. */
 export interface Acquisition {
-  resource: ResourceSpec;
+  resource: LockSpec;
+  /** Creates the Lease of a key within `spec.keys.maxLive`. */
+  admitKey: (create: () => Promise<AcquireStep>) => Promise<AcquireStep>;
   me: HolderId;
   note: HolderNote | undefined;
   /** Aborted when the caller disconnects or the replica drains. Nothing is committed after that. */

@@ -5,10 +5,10 @@ import { waitedHeader } from "../api/headers.ts";
 import * as api from "../api/http.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
-import { nameText, namespaceText, parse } from "../api/text.ts";
+import { keyText, nameText, namespaceText, parse } from "../api/text.ts";
 import { holderId } from "../core/lease.ts";
 import type { Token } from "../core/token.ts";
-import { keyOf, type ResourceName } from "../kube/leases.ts";
+import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import { disconnectSignal, type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { logOutcome, type LoggedRequest } from "./request-log.ts";
@@ -21,7 +21,7 @@ export interface ApiDeps {
   auth: Auth;
   log: Logger;
   /** The current state of a resource, or undefined if it does not exist. */
-  state: (resource: ResourceName) => Promise<api.StateResponse | undefined>;
+  state: (resource: LockName) => Promise<api.StateResponse | undefined>;
   /** Called when an acquire is rejected. */
   onRefused: (who: Principal, resource: ResourceName, why: Problem) => void;
 }
@@ -70,15 +70,24 @@ const parseWaitedMs = (request: FastifyRequest): number => {
   throw new ProblemError(problem("invalid_request", detail, { field: waitedHeader }));
 };
 
+const parseKeyQuery = (request: FastifyRequest): string | undefined => {
+  const parsed = parse(keyText.optional(), (request.query as Record<string, unknown>)["key"]);
+  if (parsed.ok) return parsed.value;
+  throw new ProblemError(
+    problem("invalid_request", parsed.refusal.message.replace("body", "key"), { field: "key" }),
+  );
+};
+
 const logFields = (
   request: FastifyRequest,
   operation: LoggedRequest["operation"],
-  resource: ResourceName,
+  resource: LockName,
   caller?: Caller,
   token?: Token,
 ): LoggedRequest => ({
   operation,
   resource: keyOf(resource),
+  key: resource.key,
   holder: caller && holderId(caller.identity, caller.attempt),
   token,
   traceId: request.id,
@@ -100,7 +109,7 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
     return { who, resource };
   };
 
-  const renew = async (request: FastifyRequest, resource: ResourceName, caller: Caller, token: Token) => {
+  const renew = async (request: FastifyRequest, resource: LockName, caller: Caller, token: Token) => {
     const answer = await coordinator.renew(resource, caller, token);
     logOutcome(log, logFields(request, "renew", resource, caller, token), answer);
     return answer;
@@ -111,11 +120,12 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
   app.post(`${path}/acquire`, async (request, reply) => {
     const gone = disconnectSignal(reply);
     const { who, resource } = await authorizeRequest(request, "acquire");
-    const { attempt, waitMs, label } = parseRequestBody(api.acquireRequest, request);
+    const { attempt, waitMs, label, key } = parseRequestBody(api.acquireRequest, request);
+    const lock = { ...resource, key };
     const caller = { identity: who.identity, attempt };
     const answer = await coordinator.acquire(
       {
-        resource,
+        resource: lock,
         caller,
         note: who.pod === undefined && label === undefined ? undefined : { pod: who.pod, label },
         waitMs,
@@ -123,11 +133,12 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
       },
       gone,
     );
-    logOutcome(log, logFields(request, "acquire", resource, caller), answer);
+    logOutcome(log, logFields(request, "acquire", lock, caller), answer);
     if (answer.outcome === "refused") onRefused(who, resource, problemOf(answer));
     const granted = unwrapResult<Granted>(answer);
     return api.acquireResponse.encode({
       resource: `${resource.namespace}/${resource.name}`,
+      key,
       attempt,
       token: granted.token,
       holder: granted.holder,
@@ -141,18 +152,20 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
 
   app.post(`${path}/renew`, async (request) => {
     const { who, resource } = await authorizeRequest(request, "acquire");
-    const { attempt, token } = parseRequestBody(api.renewRequest, request);
+    const { attempt, token, key } = parseRequestBody(api.renewRequest, request);
     return leaseTimings(
-      unwrapResult<Renewed>(await renew(request, resource, { identity: who.identity, attempt }, token)),
+      unwrapResult<Renewed>(
+        await renew(request, { ...resource, key }, { identity: who.identity, attempt }, token),
+      ),
     );
   });
 
   app.post(`${path}/release`, async (request) => {
     const { who, resource } = await authorizeRequest(request, "acquire");
-    const { attempt, token } = parseRequestBody(api.releaseRequest, request);
+    const { attempt, token, key } = parseRequestBody(api.releaseRequest, request);
     const caller = { identity: who.identity, attempt };
-    const answer = await coordinator.release(resource, caller, token);
-    logOutcome(log, logFields(request, "release", resource, caller, token), answer);
+    const answer = await coordinator.release({ ...resource, key }, caller, token);
+    logOutcome(log, logFields(request, "release", { ...resource, key }, caller, token), answer);
     const released = unwrapResult<Released>(answer);
     return released.outcome === "released"
       ? { released: true }
@@ -161,10 +174,10 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
 
   app.post(`${path}/force-release`, async (request) => {
     const { who, resource } = await authorizeRequest(request, "force");
-    const { reason } = parseRequestBody(api.forceReleaseRequest, request);
-    const forced = await coordinator.force(resource, who.user.username, reason);
+    const { reason, key } = parseRequestBody(api.forceReleaseRequest, request);
+    const forced = await coordinator.force({ ...resource, key }, who.user.username, reason);
     const taken = forced.outcome === "released" && { holder: forced.holder, token: forced.token };
-    logOutcome(log, { ...logFields(request, "force-release", resource), ...taken }, forced);
+    logOutcome(log, { ...logFields(request, "force-release", { ...resource, key }), ...taken }, forced);
     if (forced.outcome === "refused") throw new ProblemError(problemOf(forced));
     if (forced.outcome === "unchanged") return { released: false };
     const { holder, holderName, token } = forced;
@@ -173,7 +186,7 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
 
   app.get(path, async (request) => {
     const { resource } = await authorizeRequest(request, "get");
-    const found = await state(resource);
+    const found = await state({ ...resource, key: parseKeyQuery(request) });
     if (found === undefined)
       throw new ProblemError(
         problem("unknown_resource", `there is no FencedResource ${resource.namespace}/${resource.name}`),
@@ -184,15 +197,15 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
   app.post(api.paths.renewals, async (request) => {
     const who = await authenticateRequest(auth, request);
     const { renewals } = parseRequestBody(api.renewalsRequest, request);
-    const one = async ({ resource: key, attempt, token }: (typeof renewals)[number]) => {
-      const [namespace = "", name = ""] = key.split("/");
+    const one = async ({ resource: id, attempt, token, key }: (typeof renewals)[number]) => {
+      const [namespace = "", name = ""] = id.split("/");
       const resource = { namespace, name };
       const refused = await auth.authorize(who, "acquire", resource);
-      if (refused !== undefined) return { resource: key, attempt, problem: refused };
-      const answer = await renew(request, resource, { identity: who.identity, attempt }, token);
+      if (refused !== undefined) return { resource: id, attempt, problem: refused };
+      const answer = await renew(request, { ...resource, key }, { identity: who.identity, attempt }, token);
       return answer.outcome === "refused"
-        ? { resource: key, attempt, problem: problemOf(answer) }
-        : { resource: key, attempt, renewed: leaseTimings(answer) };
+        ? { resource: id, attempt, problem: problemOf(answer) }
+        : { resource: id, attempt, renewed: leaseTimings(answer) };
     };
     return { results: await Promise.all(renewals.map(one)) };
   });

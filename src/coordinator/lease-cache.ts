@@ -8,7 +8,14 @@ import { grantedToken, renewedSeconds } from "../core/lease.ts";
 import { observe, type Observation } from "../core/observation.ts";
 import { elapsed } from "../core/time.ts";
 import { higher, noToken, type Token } from "../core/token.ts";
-import { type FencedLease, keyOf, type Leases, type ResourceName } from "../kube/leases.ts";
+import {
+  type FencedLease,
+  keyOf,
+  type Leases,
+  lockId,
+  type LockName,
+  type ResourceName,
+} from "../kube/leases.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/logger.ts";
 
@@ -18,20 +25,22 @@ export interface CachedLease {
 }
 
 export interface LeaseCache {
-  get(resource: ResourceName): CachedLease | undefined;
+  get(resource: LockName): CachedLease | undefined;
+  /** The keys of a resource that have a Lease, least recently changed first. */
+  keys(resource: ResourceName): ReadonlySet<string>;
   /** Whether the watch is synced. While it is not, use uncached reads; no lease expires. */
   isSynced(resource: ResourceName): boolean;
   /** Stores a version from a read, a write or the watch. Older versions are ignored. */
-  put(resource: ResourceName, lease: FencedLease): CachedLease;
+  put(resource: LockName, lease: FencedLease): CachedLease;
   /** Removes a deleted Lease. With `uid`, a Lease with another UID is kept. */
-  drop(resource: ResourceName, uid?: string): void;
+  drop(resource: LockName, uid?: string): void;
   /** Invalidates observation times until the watch is {@link resumed}. Pass `namespace` for a per-namespace watch. */
   interrupted(namespace?: string): void;
   resumed(namespace?: string): void;
   /** Handles a rollback of the API server's state: discards all versions but keeps the highest tokens. */
   regressed(): void;
   /** Calls `wake` when the resource's entry changes. Returns a function that unsubscribes. */
-  onChange(resource: ResourceName, wake: () => void): () => void;
+  onChange(resource: LockName, wake: () => void): () => void;
   /** Defined while the resource's Lease or sequence may have been rolled back. */
   regression(resource: ResourceName): Regression | undefined;
   /** Records that a caller presented a token above the Lease's, and returns the resulting regression. */
@@ -48,8 +57,9 @@ export interface Regression {
   reasons: number;
 }
 
+/** Kept per resource, and shared by its keys. */
 interface CacheEntry {
-  known: CachedLease | undefined;
+  keys: Set<string>;
   /** Highest token observed for this resource, across all versions and restores. */
   highest: Token;
   /** Number of times a caller presented a token above the Lease's. */
@@ -63,6 +73,7 @@ export const newer = (a: string, b: string): boolean => BigInt(a) > BigInt(b);
 
 export const makeLeaseCache = (clock: Clock): LeaseCache => {
   const entries = new Map<string, CacheEntry>();
+  const leases = new Map<string, CachedLease>();
   const changes = new EventEmitter().setMaxListeners(0);
   let epoch = 0;
   let restores = 0;
@@ -72,7 +83,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
   const getOrCreateEntry = (key: string): CacheEntry => {
     let entry = entries.get(key);
     if (entry === undefined) {
-      entry = { known: undefined, highest: noToken, reports: 0, repaired: 0 };
+      entry = { keys: new Set(), highest: noToken, reports: 0, repaired: 0 };
       entries.set(key, entry);
     }
     return entry;
@@ -84,19 +95,19 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
     previous: CachedLease | undefined,
   ): CachedLease => {
     const known = { lease, observation: observe(previous?.observation, lease.view, epoch, clock.mono()) };
-    const entry = getOrCreateEntry(key);
-    entry.known = known;
-    entry.highest = higher(entry.highest, grantedToken(lease.view));
+    leases.set(key, known);
     return known;
+  };
+
+  const wakeAll = () => {
+    for (const key of changes.eventNames()) changes.emit(key);
   };
 
   /** After this, each Lease must remain unchanged for a full duration before it expires. */
   const restartObservations = () => {
     epoch += 1;
-    for (const [key, entry] of entries) {
-      if (entry.known !== undefined) recordObservation(key, entry.known.lease, entry.known);
-      changes.emit(key);
-    }
+    for (const [key, known] of leases) recordObservation(key, known.lease, known);
+    wakeAll();
   };
 
   const isSynced = ({ namespace }: ResourceName): boolean =>
@@ -108,27 +119,36 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
 
   return {
     get(resource) {
-      const known = entries.get(keyOf(resource))?.known;
+      const known = leases.get(lockId(resource));
       return known === undefined ? undefined : withSyncedObservation(resource, known);
     },
+
+    keys: (resource) => entries.get(keyOf(resource))?.keys ?? new Set(),
 
     isSynced,
 
     put(resource, lease) {
-      const key = keyOf(resource);
-      const previous = entries.get(key)?.known;
+      const key = lockId(resource);
+      const previous = leases.get(key);
       if (previous !== undefined && !newer(lease.view.resourceVersion, previous.lease.view.resourceVersion))
         return withSyncedObservation(resource, previous);
       const known = recordObservation(key, lease, previous);
+      const entry = getOrCreateEntry(keyOf(resource));
+      entry.highest = higher(entry.highest, grantedToken(lease.view));
+      if (resource.key !== undefined) {
+        entry.keys.delete(resource.key);
+        entry.keys.add(resource.key);
+      }
       changes.emit(key);
       return withSyncedObservation(resource, known);
     },
 
     drop(resource, uid) {
-      const key = keyOf(resource);
-      const entry = entries.get(key);
-      if (entry?.known === undefined || (uid !== undefined && entry.known.lease.view.uid !== uid)) return;
-      entry.known = undefined;
+      const key = lockId(resource);
+      const known = leases.get(key);
+      if (known === undefined || (uid !== undefined && known.lease.view.uid !== uid)) return;
+      leases.delete(key);
+      if (resource.key !== undefined) entries.get(keyOf(resource))?.keys.delete(resource.key);
       changes.emit(key);
     },
 
@@ -145,14 +165,13 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
     regressed() {
       restores += 1;
       epoch += 1;
-      for (const [key, entry] of entries) {
-        entry.known = undefined;
-        changes.emit(key);
-      }
+      leases.clear();
+      for (const { keys } of entries.values()) keys.clear();
+      wakeAll();
     },
 
     onChange(resource, wake) {
-      const key = keyOf(resource);
+      const key = lockId(resource);
       changes.on(key, wake);
       return () => changes.off(key, wake);
     },
@@ -183,7 +202,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
  */
 export const readFresh = async (
   { leases, cache, log }: { leases: Leases; cache: LeaseCache; log: Logger },
-  resource: ResourceName,
+  resource: LockName,
   signal?: AbortSignal,
 ): Promise<CachedLease | undefined> => {
   const before = cache.get(resource)?.lease.view.resourceVersion;

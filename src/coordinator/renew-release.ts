@@ -18,11 +18,10 @@ import {
   grantedToken,
   validTokenRange,
 } from "../core/lease.ts";
-import type { ResourceSpec } from "../core/resource.ts";
 import { elapsed } from "../core/time.ts";
 import { renewAfterMs } from "../core/timing.ts";
 import type { Token } from "../core/token.ts";
-import { type FencedLease, heldSeconds, keyOf, type ResourceName } from "../kube/leases.ts";
+import { type FencedLease, heldSeconds, keyOf, lockId, type LockName } from "../kube/leases.ts";
 import { raiseAbove } from "../token-store/raise.ts";
 import {
   type Caller,
@@ -36,7 +35,8 @@ import {
   notWritten,
 } from "./responses.ts";
 import { type CachedLease, retryJitterMs, readFresh, renewalDurationSeconds } from "./lease-cache.ts";
-import type { CoordinatorDeps } from "./deps.ts";
+import type { CoordinatorDeps, LockSpec } from "./deps.ts";
+import { repairKeyRanges } from "./key-binding.ts";
 
 /** Maximum tries per request when writes conflict or their responses are lost. */
 const maxTries = 5;
@@ -46,7 +46,7 @@ const retriesExhausted = (key: string): Refusal =>
     retryAfterMs: 200,
   });
 
-const renewedResponse = (resource: ResourceSpec, termSeconds: number): Renewed => ({
+const renewedResponse = (resource: LockSpec, termSeconds: number): Renewed => ({
   outcome: "renewed",
   leaseDurationMs: termSeconds * 1000,
   renewAfterMs: renewAfterMs(termSeconds, resource),
@@ -55,7 +55,7 @@ const renewedResponse = (resource: ResourceSpec, termSeconds: number): Renewed =
 /** Renews the lease for a full duration if the attempt and token match the Lease. */
 export const renew = async (
   deps: CoordinatorDeps,
-  resource: ResourceSpec,
+  resource: LockSpec,
   caller: Caller,
   token: Token,
 ): Promise<Renewed | Refusal> => {
@@ -86,12 +86,12 @@ export const renew = async (
         return renewedResponse(resource, termSeconds);
     }
   }
-  return retriesExhausted(keyOf(resource));
+  return retriesExhausted(lockId(resource));
 };
 
 const refuseRenewal = async (
   deps: CoordinatorDeps,
-  resource: ResourceSpec,
+  resource: LockSpec,
   known: CachedLease | undefined,
   decided: Exclude<Renewal, { kind: "renew" }>,
   token: Token,
@@ -102,7 +102,7 @@ const refuseRenewal = async (
     const by = reason === "forced" && view && grantedToken(view) === token ? view.forced : undefined;
     const detail =
       by === undefined
-        ? `this attempt no longer holds ${keyOf(resource)}: acquire with a new attempt`
+        ? `this attempt no longer holds ${lockId(resource)}: acquire with a new attempt`
         : `force-released by ${by}`;
     return refuse("lost", detail, { reason });
   };
@@ -132,7 +132,7 @@ const refuseRenewal = async (
  */
 const checkHigherToken = async (
   deps: CoordinatorDeps,
-  resource: ResourceSpec,
+  resource: LockSpec,
   known: CachedLease | undefined,
   ceiling: Token,
   token: Token,
@@ -140,7 +140,7 @@ const checkHigherToken = async (
   if (token > ceiling + maxPlausibleGap)
     return refuse(
       "invalid_request",
-      `token ${token} was never granted for ${keyOf(resource)}: send the token that acquire returned`,
+      `token ${token} was never granted for ${lockId(resource)}: send the token that acquire returned`,
       {
         field: "token",
       },
@@ -155,7 +155,7 @@ const checkHigherToken = async (
  */
 const raiseSequence = async (
   deps: CoordinatorDeps,
-  resource: ResourceSpec,
+  resource: LockSpec,
   lease: FencedLease | undefined,
   seen: Token,
 ): Promise<void> => {
@@ -165,6 +165,10 @@ const raiseSequence = async (
     "a caller holds a token above the Lease; raising the sequence",
   );
   const suspect = deps.cache.reportHigherToken(resource, seen);
+  if (resource.key !== undefined) {
+    await repairKeyRanges(deps, resource);
+    return;
+  }
   const store = deps.storeOf(resource);
   if (store === undefined) return;
   const raised = await raiseAbove(deps, store, resource, lease, suspect.seen);
@@ -176,7 +180,7 @@ const raiseSequence = async (
 /** Releases the lease. A late or repeated release changes nothing and returns the reason. */
 export const release = async (
   deps: CoordinatorDeps,
-  resource: ResourceName,
+  resource: LockName,
   caller: Caller,
   token: Token,
 ): Promise<Released | Refusal> => {
@@ -208,7 +212,7 @@ interface ForcedHolder {
 /** Force-releases the lease. `why` contains the operator's name and reason. */
 export const force = async (
   deps: CoordinatorDeps,
-  resource: ResourceName,
+  resource: LockName,
   why: string,
 ): Promise<(Released & ForcedHolder) | Refusal> => {
   let taken: ForcedHolder = {};
@@ -246,7 +250,7 @@ interface ReleaseStrategy {
 /** Removes the holder from the Lease. Release and force-release share this retry loop. */
 const removeHolder = async (
   deps: CoordinatorDeps,
-  resource: ResourceName,
+  resource: LockName,
   how: ReleaseStrategy,
 ): Promise<Released | Refusal> => {
   let wrote = false;
@@ -269,5 +273,5 @@ const removeHolder = async (
       return notWritten(deps, resource, written);
     wrote ||= written.outcome === "unknown";
   }
-  return retriesExhausted(keyOf(resource));
+  return retriesExhausted(lockId(resource));
 };

@@ -6,6 +6,7 @@ import type { Granted, Refusal, Released, Renewed } from "./responses.ts";
 export interface LoggedRequest {
   operation: "acquire" | "renew" | "release" | "force-release";
   resource: string;
+  key?: string | undefined;
   holder: string | undefined;
   /** Undefined for an acquire, which has no token until it is granted. */
   token: Token | undefined;

@@ -1,16 +1,19 @@
 /** Reads FencedResources for the coordinator and its state endpoint. */
 import type { FencedResource } from "../api/fenced-resource.ts";
 import type { StateResponse } from "../api/http.ts";
+import { problem } from "../api/problem.ts";
 import { resourceSpec } from "../api/resource-spec.ts";
 import { takeableAt } from "../core/observation.ts";
 import { fencedResourceKind } from "../kube/kinds.ts";
-import type { ResourceName } from "../kube/leases.ts";
+import type { LockName, ResourceName } from "../kube/leases.ts";
 import { buildResourceState } from "../kube/state.ts";
 import type { KubeClient } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
+import { ProblemError } from "../runtime/http/server.ts";
 import type { Coordinator } from "./coordinator.ts";
 import type { ResourceReader } from "./deps.ts";
 import type { LeaseCache } from "./lease-cache.ts";
+import { keyMismatch } from "./responses.ts";
 
 interface ResourceSource {
   client: Pick<KubeClient, "get">;
@@ -46,16 +49,21 @@ export const makeStateReader =
     source: ResourceSource,
     { cache, clock, coordinator }: { cache: LeaseCache; clock: Clock; coordinator: Coordinator },
   ) =>
-  async (name: ResourceName): Promise<StateResponse | undefined> => {
+  async (name: LockName): Promise<StateResponse | undefined> => {
     const resource = await read(source, name);
     if (resource === undefined) return undefined;
+    const { key } = name;
+    const mismatch = key === undefined ? undefined : keyMismatch(resourceSpec(resource), key);
+    if (mismatch !== undefined)
+      throw new ProblemError(problem(mismatch.code, mismatch.detail, mismatch.extras));
     const known = cache.get(name);
     const expiryTimings = { ...resourceSpec(resource), lockDelaySeconds: 0, fenced: true };
     const expired =
       known?.lease.view.holder !== undefined &&
       clock.mono() >= takeableAt(known.observation, known.lease.view, true, expiryTimings);
-    return buildResourceState(resource, known?.lease, {
+    const state = buildResourceState(resource, known?.lease, {
       expired,
       waiters: Math.max(coordinator.waiting(name), resource.status?.waiters ?? 0),
     });
+    return key === undefined ? state : { ...state, key };
   };

@@ -1,9 +1,9 @@
 import type { ProblemCode, ProblemExtras } from "../api/problem.ts";
 import type { HolderId, LeaseView } from "../core/lease.ts";
-import type { Guarantee } from "../core/resource.ts";
+import type { Guarantee, ResourceSpec } from "../core/resource.ts";
 import type { MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
-import { type FencedLease, keyOf, type ResourceName } from "../kube/leases.ts";
+import { type FencedLease, keyOf, lockId, type LockName } from "../kube/leases.ts";
 import type { WriteResult } from "../kube/types.ts";
 import type { Logger } from "../runtime/logger.ts";
 
@@ -24,6 +24,16 @@ export const refuse = (code: ProblemCode, detail: string, extras: ProblemExtras 
 
 export const unknownResource = (key: string): Refusal =>
   refuse("unknown_resource", `there is no FencedResource ${key}: apply one, or correct the name`);
+
+/** A keyed resource requires a key, and no other resource accepts one. */
+export const keyMismatch = (resource: ResourceSpec, key: string | undefined): Refusal | undefined => {
+  if ((resource.keys === undefined) === (key === undefined)) return undefined;
+  const detail =
+    key === undefined
+      ? "has one lock per key (spec.keys): give a key"
+      : "has no keys: omit the key, or use a FencedResource with spec.keys";
+  return refuse("invalid_request", `${keyOf(resource)} ${detail}`, { field: "key" });
+};
 
 export const notOwner = (): Refusal =>
   refuse("forbidden", "this attempt belongs to another identity: use a new attempt ID");
@@ -86,10 +96,10 @@ export const done = (answer: Granted | Refusal): AcquireStep => ({ step: "done",
 /** The error for a Lease write that was definitely not applied, whether the cause is transient or permanent. */
 export const notWritten = (
   { log }: { log: Logger },
-  resource: ResourceName,
+  resource: LockName,
   written: Extract<WriteResult<FencedLease>, { outcome: "refused" | "unavailable" }>,
 ): Refusal => {
-  const key = keyOf(resource);
+  const key = lockId(resource);
   if (written.outcome === "unavailable")
     return refuse("store_unavailable", `the API server is not accepting writes: ${written.message}`, {
       retryAfterMs: written.retryAfterMs ?? 1000,
@@ -99,4 +109,24 @@ export const notWritten = (
     "store_unavailable",
     `the API server rejected a write to the Lease of ${key}: ${written.message}`,
   );
+};
+
+/** Describes a resource's boundary for messages. */
+export const describeBoundary = (resource: ResourceSpec): string =>
+  `the boundary of ${keyOf(resource)} (${resource.boundary.name})`;
+
+/** The error for a boundary that is not guarded yet. It is retryable unless the controller has reported a problem. */
+export const unguarded = (resource: ResourceSpec): Refusal => {
+  const { trouble } = resource.boundary;
+  const condition = "BoundaryGuarded/BoundaryNotInstalled";
+  return trouble === undefined
+    ? refuse(
+        "not_ready",
+        `${describeBoundary(resource)} is not guarded for this Lease yet: wait for the controller to set it up`,
+        {
+          condition,
+          retryAfterMs: 1000,
+        },
+      )
+    : refuse("not_ready", `${describeBoundary(resource)} is not ready: ${trouble}`, { condition });
 };

@@ -1,12 +1,21 @@
 /** The wait loop of an acquire request: retries in FIFO order until it is granted, rejected or times out. */
 import { claim } from "../core/lease.ts";
-import type { ResourceSpec } from "../core/resource.ts";
 import { after, elapsed, type MonoTime } from "../core/time.ts";
-import { keyOf, type ResourceName } from "../kube/leases.ts";
+import { keyOf, lockId, type LockName } from "../kube/leases.ts";
 import { tryAcquire } from "./acquire.ts";
 import { blockedBy } from "./blocked-by.ts";
-import { type Granted, holderDisplayName, type Refusal, refuse, unknownResource } from "./responses.ts";
-import type { Acquisition, CoordinatorDeps } from "./deps.ts";
+import {
+  type AcquireStep,
+  done,
+  type Granted,
+  holderDisplayName,
+  keyMismatch,
+  type Refusal,
+  refuse,
+  unknownResource,
+} from "./responses.ts";
+import type { Acquisition, CoordinatorDeps, LockSpec } from "./deps.ts";
+import { makeKeyLimit } from "./key-limit.ts";
 import { readFresh, retryJitterMs } from "./lease-cache.ts";
 import type { PeerWaiters } from "./peer-waiters.ts";
 import type { Ticket, WaitQueues } from "./wait-queue.ts";
@@ -26,11 +35,7 @@ export const draining = (): Refusal =>
     retryAfterMs: 0,
   });
 
-const busy = (
-  { cache, resources, clock }: CoordinatorDeps,
-  resource: ResourceName,
-  ticket: Ticket,
-): Refusal => {
+const busy = ({ cache, resources, clock }: CoordinatorDeps, resource: LockName, ticket: Ticket): Refusal => {
   const known = cache.get(resource);
   return refuse("busy", `${blockedBy(known, resources.cached(resource), clock)}; wait or retry`, {
     holder: known?.lease.view.holder,
@@ -50,7 +55,7 @@ interface TurnDeps {
   waiters: Pick<WaitQueues, "onChange" | "report">;
   peers: PeerWaiters | undefined;
   /** Returns undefined if the resource does not exist. */
-  find: (name: ResourceName) => Promise<ResourceSpec | undefined>;
+  find: (name: LockName) => Promise<LockSpec | undefined>;
   /** Aborted when the replica starts draining. */
   stopping: AbortSignal;
 }
@@ -58,6 +63,7 @@ interface TurnDeps {
 /** `onWait` is called when the wait begins, and whenever the holder changes during it. */
 export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stopping }: TurnDeps) => {
   const { cache, clock, random } = deps;
+  const limitKeys = makeKeyLimit(deps);
 
   /** Waits until the Lease or queue changes, `until` is reached, or `signal` is aborted. */
   const waitForChange = async (until: MonoTime, signal: AbortSignal, change: ChangeSignal): Promise<void> => {
@@ -77,7 +83,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
   };
 
   const yieldFor =
-    (resource: ResourceName, ticket: Ticket): Acquisition["yieldUntil"] =>
+    (resource: LockName, ticket: Ticket): Acquisition["yieldUntil"] =>
     (freeSince) => {
       const key = keyOf(resource);
       // Without a watch the Lease always counts as just seen, so the yield would never end.
@@ -91,7 +97,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
     };
 
   return async (
-    pendingRequest: Omit<Acquisition, "resource" | "yieldUntil"> & { resource: ResourceName },
+    pendingRequest: Omit<Acquisition, "resource" | "yieldUntil" | "admitKey"> & { resource: LockName },
     ticket: Ticket,
     deadline: MonoTime,
     onWait: () => void,
@@ -101,12 +107,25 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
     // The current holder bypasses the queue.
     const isNext = () =>
       ticket.ahead() === 0 || claim(cache.get(resource)?.lease.view, pendingRequest.me).kind === "mine";
+    const tryOnce = async (): Promise<AcquireStep> => {
+      // During the wait, the resource may have been suspended or deleted, or its floor raised.
+      const spec = await find(resource);
+      if (spec === undefined) return done(unknownResource(keyOf(resource)));
+      const mismatch = keyMismatch(spec, spec.key);
+      if (mismatch !== undefined) return done(mismatch);
+      return tryAcquire(deps, {
+        ...pendingRequest,
+        resource: spec,
+        yieldUntil,
+        admitKey: (create) => limitKeys(spec, create),
+      });
+    };
     const change: ChangeSignal = { signalled: false, wake: undefined };
     const notify = () => {
       change.signalled = true;
       change.wake?.();
     };
-    const unsubscribe = [cache.onChange(resource, notify), waiters.onChange(keyOf(resource), notify)];
+    const unsubscribe = [cache.onChange(resource, notify), waiters.onChange(lockId(resource), notify)];
     let announced: string | undefined;
     let conflicts = 0;
     try {
@@ -114,10 +133,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
         change.signalled = false;
         let until = deadline;
         if (isNext()) {
-          // During the wait, the resource may have been suspended or deleted, or its floor raised.
-          const spec = await find(resource);
-          if (spec === undefined) return unknownResource(keyOf(resource));
-          const step = await tryAcquire(deps, { ...pendingRequest, resource: spec, yieldUntil });
+          const step = await tryOnce();
           if (step.step === "done") return step.answer;
           // A yield may outlast the deadline: if the earlier waiter has left, `busy` would be wrong.
           if (step.step === "yield" && !signal.aborted && elapsed(deadline, clock.mono()) < 2 * maxYieldMs) {
@@ -141,7 +157,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
         if (currentHolder !== announced) onWait();
         // The replica that overtook this waiter ignores it until it is reported again.
         if (announced !== undefined && currentHolder !== announced && ticket.ahead() === 0)
-          waiters.report(keyOf(resource));
+          waiters.report(lockId(resource));
         announced = currentHolder;
         await waitForChange(until, signal, change);
       }

@@ -84,7 +84,7 @@ describe("acquire", () => {
     ["no Lease", undefined, a, { kind: "absent" }],
     ["terminating while held by the caller", view({ terminating: true }), a, { kind: "absent" }],
     ["without our label", view({ ours: false }), a, { kind: "foreign" }],
-    ["of a later format", view({ format: 2 }), a, { kind: "newer", format: 2 }],
+    ["of a later format", view({ format: 3 }), a, { kind: "newer", format: 3 }],
     ["with a non-numeric format", view({ format: Number.NaN }), a, { kind: "newer", format: Number.NaN }],
     ["held by the caller", view(), a, { kind: "mine" }],
     ["held with the caller's attempt id by another identity", view(), thief, { kind: "forbidden" }],
@@ -130,7 +130,7 @@ describe("renew and release", () => {
     ["held by the caller, token range invalid", voided, a, 41n, { kind: "lost", reason: "deleted" }],
     ["terminating", view({ terminating: true }), a, 41n, { kind: "lost", reason: "deleted" }],
     ["without our label", view({ ours: false }), a, 41n, { kind: "lost", reason: "deleted" }],
-    ["of a later format", view({ format: 2 }), a, 41n, { kind: "newer", format: 2 }],
+    ["of a later format", view({ format: 3 }), a, 41n, { kind: "newer", format: 3 }],
     ["our attempt under another identity", view(), thief, 41n, { kind: "forbidden" }],
     [
       "the caller has a token that this Lease never granted",

@@ -33,8 +33,8 @@ export interface EndedAttempt {
 /** The number of ended attempts kept in a Lease. Safety does not depend on it. */
 export const maxEndedAttempts = 8;
 
-/** The Lease format this code writes, and the highest it reads. */
-export const leaseFormat = 1;
+/** The highest Lease format that this code reads. */
+export const leaseFormat = 2;
 
 /** Maximum lease duration until the first renewal. Limits how long a grant with a lost response blocks other callers. */
 export const initialDurationSeconds = 15;

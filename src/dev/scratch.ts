@@ -1,12 +1,13 @@
 /**
- * An in-memory boundary that stores one string per resource. It accepts only the newest token, with the rules and error
+ * An in-memory boundary that stores one string per resource or key. It accepts only the newest token, with the rules and error
  * codes of the PostgreSQL guard in `Hold` mode.
  */
 import type { RunningDriver } from "../boundary/definition.ts";
 import { type Advance, type Boundary, unissued } from "../boundary/port.ts";
 import type { HolderId } from "../core/lease.ts";
-import { noToken, type Token } from "../core/token.ts";
+import { higher, noToken, type Token } from "../core/token.ts";
 import { DatabaseError } from "../postgres/errors.ts";
+import { highestKeyMark, type KeyMarkState, makeKeyMarks } from "./key-marks.ts";
 import type { ScratchRow } from "./row.ts";
 
 /** The SQLSTATEs that the PostgreSQL guard uses for these rejections. */
@@ -19,23 +20,22 @@ export const sqlstates = {
 /** The result of a write. Rejection codes match the HTTP API codes and the guard's messages. */
 export type ScratchOutcome = "written" | keyof typeof sqlstates;
 
-interface Cell {
+interface Cell extends KeyMarkState {
   mark: Token;
   holder: HolderId | undefined;
-  value: string | null;
-  writtenWith: Token | null;
+  /** By key; undefined for a resource without keys. */
+  rows: Map<string | undefined, ScratchRow>;
   stale: bigint;
   missing: bigint;
-  refused: number;
   /** Like a restarted database, the boundary is closed until the controller raises it to the Lease's token. */
   closing: string | undefined;
 }
 
 export interface Scratch {
-  read(resource: string): ScratchRow;
-  write(resource: string, token: Token | undefined, value: string): ScratchOutcome;
+  read(resource: string, key?: string): ScratchRow;
+  write(resource: string, token: Token | undefined, value: string, key?: string): ScratchOutcome;
   /** Checks the token for a write stored elsewhere. Throws the same error as the guard. */
-  enter(resource: string, token: Token): void;
+  enter(resource: string, token: Token, key?: string): void;
   boundary(resource: string): Boundary;
   /** Wraps a driver to use the scratch boundary when the database Secret is missing. */
   inPlaceOf(databases: RunningDriver): RunningDriver;
@@ -54,29 +54,38 @@ export const makeScratch = (): Scratch => {
     const found = cells.get(resource) ?? {
       mark: noToken,
       holder: undefined,
-      value: null,
-      writtenWith: null,
+      keys: new Map(),
+      floor: noToken,
+      rows: new Map(),
       stale: 0n,
       missing: 0n,
-      refused: 0,
       closing: unissued,
     };
     cells.set(resource, found);
     return found;
   };
 
-  const checkToken = ({ mark }: Cell, token: Token | undefined): ScratchOutcome => {
+  const getRow = ({ rows }: Cell, key: string | undefined): ScratchRow =>
+    rows.get(key) ?? { value: null, token: null, refused: 0 };
+
+  const markOf = (cell: Cell, key: string | undefined): Token | undefined =>
+    key === undefined ? cell.mark : cell.keys.get(key)?.token;
+
+  const checkToken = (cell: Cell, token: Token | undefined, key?: string): ScratchOutcome => {
     if (token === undefined) return "missing_fencing_token";
+    const mark = markOf(cell, key);
+    if (mark === undefined) return token <= cell.floor ? "stale_fencing_token" : "token_never_issued";
     if (token < mark) return "stale_fencing_token";
     return token > mark || token === noToken ? "token_never_issued" : "written";
   };
 
   /** Checks the token and counts rejections. */
-  const admit = (resource: string, token: Token | undefined): ScratchOutcome => {
+  const admit = (resource: string, token: Token | undefined, key: string | undefined): ScratchOutcome => {
     const cell = getCell(resource);
-    const outcome = checkToken(cell, token);
+    const outcome = checkToken(cell, token, key);
     if (outcome === "written") return outcome;
-    cell.refused += 1;
+    const row = getRow(cell, key);
+    cell.rows.set(key, { ...row, refused: row.refused + 1 });
     if (outcome === "missing_fencing_token") cell.missing += 1n;
     if (outcome === "stale_fencing_token") cell.stale += 1n;
     changed(resource);
@@ -96,9 +105,10 @@ export const makeScratch = (): Scratch => {
     return {
       advance: async (token, holder) =>
         cell.closing === undefined ? raise(token, holder) : { outcome: "closed", closing: cell.closing },
+      keys: makeKeyMarks(cell),
       marks: async () => ({
         outcome: "ok",
-        granted: cell.mark,
+        granted: higher(cell.mark, highestKeyMark(cell)),
         refused: { stale: cell.stale, missing: cell.missing },
         closing: cell.closing,
       }),
@@ -118,21 +128,20 @@ export const makeScratch = (): Scratch => {
   };
 
   return {
-    read(resource) {
-      const { value, writtenWith, refused } = getCell(resource);
-      return { value, token: writtenWith, refused };
-    },
+    read: (resource, key) => getRow(getCell(resource), key),
 
-    write(resource, token, value) {
-      const outcome = admit(resource, token);
-      if (outcome === "written") Object.assign(getCell(resource), { value, writtenWith: token ?? null });
+    write(resource, token, value, key) {
+      const cell = getCell(resource);
+      const outcome = admit(resource, token, key);
+      if (outcome === "written") cell.rows.set(key, { ...getRow(cell, key), value, token: token ?? null });
       return outcome;
     },
 
-    enter(resource, token) {
-      const outcome = admit(resource, token);
+    enter(resource, token, key) {
+      const cell = getCell(resource);
+      const outcome = admit(resource, token, key);
       if (outcome === "written") return;
-      const detail = { offered: token.toString(), accepted: getCell(resource).mark.toString() };
+      const detail = { offered: token.toString(), accepted: String(markOf(cell, key) ?? cell.floor) };
       throw new DatabaseError("refused", outcome, sqlstates[outcome], detail);
     },
 

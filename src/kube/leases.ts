@@ -9,7 +9,7 @@ import {
   resourceLabelValue,
 } from "../api/names.ts";
 import type { EndedAttempt, HolderId, LeaseChange, LeaseView } from "../core/lease.ts";
-import { leaseFormat } from "../core/lease.ts";
+import { requiredFormat } from "../core/keyed-lease.ts";
 import { describeLock } from "../core/lock-key.ts";
 import { parseLossReason } from "../core/loss.ts";
 import type { WallTime } from "../core/time.ts";
@@ -61,12 +61,6 @@ export const lockOfLease = (object: LeaseObject): LockName | undefined => {
   return leaseRef(lock).name === metadata.name && resourceLabelValue(name) === label ? lock : undefined;
 };
 
-/** Like {@link lockOfLease}, but ignores the Leases of keys. */
-export const resourceOfLease = (object: LeaseObject): ResourceName | undefined => {
-  const lock = lockOfLease(object);
-  return lock?.key === undefined ? lock : undefined;
-};
-
 const isHolder = (text: string): text is HolderId => text.includes("/");
 
 /**
@@ -103,7 +97,7 @@ export const readLease = (object: LeaseObject, resource: LockName): FencedLease 
         metadata.labels?.[resourceLabel] === resourceLabelValue(resource.name) &&
         readKey(object) === resource.key,
       terminating: metadata.deletionTimestamp !== undefined,
-      format: Number(annotationValues[leaseAnnotations.format] ?? leaseFormat),
+      format: Number(annotationValues[leaseAnnotations.format] ?? 1),
       holder:
         holder === undefined || holder === "" ? undefined : isHolder(holder) ? holder : `foreign:${holder}/`,
       durationSeconds: spec.leaseDurationSeconds,
@@ -142,7 +136,7 @@ const maxTransitions = 2_147_483_647;
 /** Builds a PUT body by applying `change` to the object that was read, conditional on its uid and resourceVersion. [R] */
 const leaseDraft = ({ object }: FencedLease, change: LeaseChange): Draft<LeaseObject> => {
   const annotationValues = { ...object.metadata.annotations };
-  set(annotationValues, leaseAnnotations.format, String(leaseFormat));
+  set(annotationValues, leaseAnnotations.format, String(requiredFormat(change.boundary)));
   set(annotationValues, leaseAnnotations.token, change.credit?.token.toString());
   set(annotationValues, leaseAnnotations.ceiling, change.credit?.ceiling.toString());
   set(annotationValues, leaseAnnotations.creditUid, change.credit?.uid);
@@ -177,7 +171,7 @@ export const emptyLease = (resource: LockName): Draft<LeaseObject> => ({
     annotations: {
       [leaseAnnotations.resource]: resource.name,
       ...(resource.key !== undefined && { [leaseAnnotations.key]: encodeURIComponent(resource.key) }),
-      [leaseAnnotations.format]: String(leaseFormat),
+      [leaseAnnotations.format]: "1",
     },
   },
   spec: {},

@@ -16,6 +16,7 @@ import {
   taskLabel,
   version,
 } from "../api/names.ts";
+import { keyPolicies } from "./key-policies.ts";
 import { podPolicy, warningPolicies } from "./pod-policies.ts";
 import { both, cel, manifest, annotationValue, type Policy, same } from "./policy.ts";
 import { boundarySections } from "../api/boundary-spec.ts";
@@ -355,6 +356,7 @@ export const policies = (options: PolicyOptions): { name: string; objects: JsonS
   return [
     leasePolicy(ours),
     ownLeasePolicy(ours, options),
+    ...keyPolicies(ours),
     statusPolicy(ours),
     copyPolicy(),
     sequencePolicy(ours),

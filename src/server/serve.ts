@@ -127,6 +127,7 @@ const makeParts = (
       peers.update(resource);
       controller.changed(resource);
     },
+    keyChanged: (resource, lease) => controller.keyChanged(resource, lease),
     inNamespace: (namespace) => certificates.changed(namespace),
     regressed: () => controller.regressed(),
   });

@@ -5,8 +5,9 @@ import type { FencedSequence } from "../api/fenced-sequence.ts";
 import type { LeaseObject } from "../api/lease.ts";
 import { resourceLabel } from "../api/names.ts";
 import type { LeaseCache } from "../coordinator/lease-cache.ts";
+import type { LeaseView } from "../core/lease.ts";
 import { fencedResourceKind, fencedSequenceKind, leaseKind } from "../kube/kinds.ts";
-import { keyOf, readLease, resourceOfLease } from "../kube/leases.ts";
+import { keyOf, lockOfLease, readLease, type ResourceName } from "../kube/leases.ts";
 import { makeReflector } from "../kube/reflector.ts";
 import { watchIn } from "../kube/scoped.ts";
 import type { Transport } from "../kube/types.ts";
@@ -22,6 +23,8 @@ export interface WatchDeps extends RuntimeDeps {
 interface Listeners {
   /** A resource, its Lease or its sequence changed. */
   changed(resource: `${string}/${string}`): void;
+  /** The Lease of a key changed. */
+  keyChanged(resource: ResourceName, lease: LeaseView): void;
   /** There is a FencedResource in this namespace. */
   inNamespace(namespace: string): void;
   /** The API server was restored to an earlier state. */
@@ -60,11 +63,13 @@ export const makeWatches = (
       kind: leaseKind,
       labelSelector: resourceLabel,
       onChange({ type, object }) {
-        const resource = resourceOfLease(object);
-        if (resource === undefined) return;
-        if (type === "deleted") cache.drop(resource, object.metadata.uid);
-        else cache.put(resource, readLease(object, resource));
-        on.changed(keyOf(resource));
+        const lock = lockOfLease(object);
+        if (lock === undefined) return;
+        const lease = readLease(object, lock);
+        if (type === "deleted") cache.drop(lock, object.metadata.uid);
+        else cache.put(lock, lease);
+        if (lock.key === undefined) on.changed(keyOf(lock));
+        else on.keyChanged(lock, lease.view);
       },
       onInterrupted() {
         metrics.watchRestartsTotal.inc();

@@ -1,5 +1,10 @@
 /** Reconcile step 3, second half: applies the boundary plan one action at a time. */
-import type { BoundaryAccess, BoundaryFailure, ReadyBoundary } from "../../boundary/access.ts";
+import {
+  type BoundaryFailure,
+  type ReadyBoundary,
+  requireKeyMarks,
+  type UsableBoundary,
+} from "../../boundary/access.ts";
 import { type Advance, type Boundary, unissued } from "../../boundary/port.ts";
 import { type HolderId, validTokenRange } from "../../core/lease.ts";
 import type { ResourceSpec } from "../../core/resource.ts";
@@ -20,6 +25,7 @@ import type { Findings } from "./conditions.ts";
 import { type BoundarySnapshot, mismatch } from "./boundary-read.ts";
 import type { ReconcileContext } from "./context.ts";
 import type { PendingEvent } from "./events.ts";
+import { bindKeys, reopenKeys } from "./key-boundary.ts";
 import { observeLease } from "./lease.ts";
 import type { SequenceResult } from "./sequence-apply.ts";
 
@@ -84,12 +90,18 @@ interface Applied {
 
 /** Binds the Lease to a new boundary, or to none. Throws if the reconcile must be retried. */
 const bind = async (
-  { deps: { leases, clock }, resource, signal }: ReconcileContext,
-  access: Exclude<BoundaryAccess, { kind: "unready" }>,
+  context: ReconcileContext,
+  access: UsableBoundary,
   store: SequenceStore,
   seen: FencedLease,
   mark: Token,
 ): Promise<Applied> => {
+  const {
+    deps: { leases, clock },
+    resource,
+    signal,
+  } = context;
+  if (resource.keys !== undefined) return { lease: await bindKeys(context, access, seen, mark), mark };
   let above = mark;
   /** The boundary has the Lease's token for another attempt, so the holder needs a new token. */
   let taken = false;
@@ -143,14 +155,23 @@ const describeReopenFailure = (advance: Exclude<Advance, { outcome: "ok" }>): Bo
  * must be retried.
  */
 const reopen = async (
-  { deps: { leases, clock }, resource, signal }: ReconcileContext,
+  context: ReconcileContext,
   { boundary }: ReadyBoundary,
   store: SequenceStore,
   closing: string,
   mark: Token,
 ): Promise<Applied> => {
+  const {
+    deps: { leases, clock },
+    resource,
+    signal,
+  } = context;
   let lease = await leases.get(resource, signal);
   if (lease === undefined) throw new Error(`the Lease of ${keyOf(resource)} was deleted`);
+  if (resource.keys !== undefined) {
+    const result = await reopenKeys(context, requireKeyMarks(boundary), closing, mark);
+    return { lease, mark, trouble: result.outcome === "ok" ? undefined : describeReopenFailure(result) };
+  }
   if (validTokenRange(lease.view) === undefined) {
     const block = await reserveAbove(store, resource, mark, signal);
     const { token } = freshMarkTarget(lease.view, block);
@@ -181,6 +202,11 @@ export interface BoundaryResult {
   mark: Token | undefined;
   events: readonly PendingEvent[];
 }
+
+const describeMark = ({ keys }: ResourceSpec, mark: Token): string => {
+  if (keys !== undefined) return "each key accepts only its latest token";
+  return mark === noToken ? "no token was granted yet" : `tokens older than ${mark} are rejected`;
+};
 
 /** The longest plan is reopen, bind and advance, followed by a final check. */
 const maxSteps = 4;
@@ -217,6 +243,7 @@ const applyPlan = async (
       lease: isHealthy ? lease?.view : undefined,
       boundTo: lease?.view.boundary,
       unchangedMs,
+      hasKeys: resource.keys !== undefined,
     });
     if (next.kind === "none") return { ...ended("none"), mark: undefined };
     if (next.kind === "guarded")
@@ -235,7 +262,7 @@ const applyPlan = async (
       if (access.kind === "ready")
         events.push({
           reason: "BoundaryAdvanced",
-          note: `the boundary of ${keyOf(resource)} is guarded: ${bound.mark === noToken ? "no token was granted yet" : `tokens older than ${bound.mark} are rejected`}`,
+          note: `the boundary of ${keyOf(resource)} is guarded: ${describeMark(resource, bound.mark)}`,
         });
       continue;
     }
@@ -291,6 +318,7 @@ export const reconcileBoundary = async (
       reason: findings.reason,
       note: `${findings.message}; no tokens are granted until it is reachable`,
     });
-  if (seen.refusedStale > 0n) events.push(rejectionEvent(seen.refusedStale, mark));
+  if (seen.refusedStale > 0n)
+    events.push(rejectionEvent(seen.refusedStale, context.resource.keys ? undefined : mark));
   return { ...result, events };
 };

@@ -29,6 +29,7 @@ import {
   type LeaseView,
   validTokenRange,
 } from "../../core/lease.ts";
+import { keyedBinding } from "../../core/keyed-lease.ts";
 import type { WallTime } from "../../core/time.ts";
 import { noToken, type Token } from "../../core/token.ts";
 
@@ -47,7 +48,13 @@ export interface BoundaryInput {
   boundTo: string | undefined;
   /** How long the Lease's token has been unchanged. */
   unchangedMs: number;
+  /** key-boundary.ts binds and reopens a keyed resource. It has no single mark to advance. */
+  hasKeys?: boolean;
 }
+
+/** The value in a Lease that is bound to the boundary with this hash. */
+export const expectedBinding = (hash: string | undefined, hasKeys: boolean): string | undefined =>
+  hasKeys ? keyedBinding(hash) : hash;
 
 export type BoundaryPlan =
   | { kind: "none" }
@@ -58,13 +65,21 @@ export type BoundaryPlan =
   | { kind: "advance"; to: MarkTarget };
 
 /** Returns the next action. The caller plans again after each one except `none`, `guarded` and `stuck`. */
-export const planBoundary = ({ access, check, lease, boundTo, unchangedMs }: BoundaryInput): BoundaryPlan => {
+export const planBoundary = ({
+  access,
+  check,
+  lease,
+  boundTo,
+  unchangedMs,
+  hasKeys = false,
+}: BoundaryInput): BoundaryPlan => {
   if (access.kind === "unready") return { kind: "stuck", reason: access.reason, message: access.message };
-  if (access.kind === "none")
-    return lease !== undefined && boundTo !== undefined ? { kind: "bind" } : { kind: "none" };
+  // Without a boundary, no hash ties a copy of a keyed resource's Lease to its uid.
+  const isCopy = hasKeys && lease !== undefined && validTokenRange(lease) === undefined;
+  const isBound = boundTo === expectedBinding(access.hash, hasKeys) && !isCopy;
+  if (access.kind === "none") return lease !== undefined && !isBound ? { kind: "bind" } : { kind: "none" };
   if (check === undefined) return { kind: "guarded" };
   if (check.kind === "trouble") return { kind: "stuck", reason: check.reason, message: check.message };
-  const isBound = boundTo === access.hash;
   if (lease === undefined)
     return isBound
       ? { kind: "guarded" }
@@ -76,7 +91,7 @@ export const planBoundary = ({ access, check, lease, boundTo, unchangedMs }: Bou
         };
   if (check.closing !== undefined) return { kind: "reopen", closing: check.closing };
   if (!isBound) return { kind: "bind" };
-  const to = markTarget(lease, check.granted);
+  const to = hasKeys ? undefined : markTarget(lease, check.granted);
   return access.onGrant && to !== undefined && isBehind(lease, check.granted, unchangedMs)
     ? { kind: "advance", to }
     : { kind: "guarded" };

@@ -6,7 +6,7 @@ import { findDefinition } from "../../boundary/registry.ts";
 import { elapsed } from "../../core/time.ts";
 import type { Token } from "../../core/token.ts";
 import { type FencedLease, keyOf } from "../../kube/leases.ts";
-import type { BoundaryCheck } from "./boundary-plan.ts";
+import { type BoundaryCheck, expectedBinding } from "./boundary-plan.ts";
 import { checkIntervalMs, type ReconcileContext } from "./context.ts";
 
 export const mismatch = (issuer: string): BoundaryFailure => ({
@@ -81,7 +81,7 @@ const isDue = (
     memory.boundaryChanged ||
     checked.findings !== "guarded" ||
     elapsed(checked.at, deps.clock.mono()) >= checkIntervalMs ||
-    lease?.view.boundary !== access.hash ||
+    lease?.view.boundary !== expectedBinding(access.hash, resource.keys !== undefined) ||
     (resource.store === "Status" && sequence?.status === undefined)
   );
 };

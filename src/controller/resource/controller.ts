@@ -9,8 +9,12 @@
  */
 import { once } from "node:events";
 import { resourceSpec } from "../../api/resource-spec.ts";
+import type { LeaseView } from "../../core/lease.ts";
+import { higher, noToken } from "../../core/token.ts";
+import { keyOf, type ResourceName } from "../../kube/leases.ts";
 import { makeQueue, type Queue, type Reconciled } from "../../kube/work-queue.ts";
 import { cachedLease, type ControllerDeps } from "./context.ts";
+import { startKeyCleanup } from "./key-cleanup.ts";
 import { observeLease } from "./lease.ts";
 import { makeMemory, type Memory } from "./memory.ts";
 import { latest, reconcileResource } from "./reconcile.ts";
@@ -21,6 +25,8 @@ export interface Controller {
   run(signal: AbortSignal): Promise<void>;
   /** Call on every replica when a resource, its Lease or its sequence changes or is deleted. */
   changed(resource: `${string}/${string}`): void;
+  /** Call on every replica for each version of the Lease of a key. It causes no reconcile. */
+  keyChanged(resource: ResourceName, lease: LeaseView): void;
   /** Triggers an immediate boundary check. Safe to call on a standby. */
   boundaryChanged(resource: `${string}/${string}`): void;
   /** The installation's database accepts writes again: sequences and boundaries in it may need reopening. */
@@ -37,6 +43,7 @@ export const makeController = (deps: ControllerDeps): Controller => {
   const memories = new Map<string, Memory>();
   let restores = 0;
   let queue: Queue | undefined;
+  let keyCleanup: ReturnType<typeof startKeyCleanup> | undefined;
 
   const getMemory = (key: string): Memory => {
     const known = memories.get(key) ?? makeMemory();
@@ -78,10 +85,17 @@ export const makeController = (deps: ControllerDeps): Controller => {
       if (object === undefined) forget(key);
       else {
         const resource = resourceSpec(object);
+        if (resource.keys !== undefined) keyCleanup?.track(resource);
         const lease = cachedLease(caches, resource);
         if (lease !== undefined) observeLease({ deps, object, memory: getMemory(key) }, lease);
       }
       queue?.add(key);
+    },
+
+    keyChanged(resource, { credit }) {
+      keyCleanup?.track(resource);
+      const memory = memories.get(keyOf(resource));
+      if (memory !== undefined) memory.highest = higher(memory.highest, credit?.ceiling ?? noToken);
     },
 
     boundaryChanged(key) {
@@ -122,13 +136,16 @@ export const makeController = (deps: ControllerDeps): Controller => {
       queue = working;
       for (const { metadata } of caches.resources.list())
         working.add(`${metadata.namespace}/${metadata.name}`);
+      const cleaning = startKeyCleanup(deps, signal);
+      keyCleanup = cleaning;
       const onPrepared = (key: string) => {
         getMemory(key).hasStandby = true;
         working.add(key);
       };
       await Promise.all([ended, prepareStandbys(deps, onPrepared, signal)]);
+      keyCleanup = undefined;
       queue = undefined;
-      await working.drain(signal);
+      await Promise.all([working.drain(signal), cleaning.drain()]);
       // The next leader exports this gauge.
       for (const memory of memories.values()) memory.unknownEffects = 0;
       metrics.reconciliationPending.set(0);

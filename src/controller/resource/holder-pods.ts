@@ -14,7 +14,15 @@ import { agentContainer, splitNames, startGateVolume } from "../../core/pod-role
 import { elapsed, type MonoTime } from "../../core/time.ts";
 import type { Token } from "../../core/token.ts";
 import { podKind } from "../../kube/kinds.ts";
-import { type FencedLease, heldSeconds, keyOf, type Leases, type ResourceName } from "../../kube/leases.ts";
+import {
+  type FencedLease,
+  heldSeconds,
+  keyOf,
+  type Leases,
+  lockId,
+  type LockName,
+  type ResourceName,
+} from "../../kube/leases.ts";
 import { makeReflector } from "../../kube/reflector.ts";
 import { watchIn } from "../../kube/scoped.ts";
 import type { Transport } from "../../kube/types.ts";
@@ -27,7 +35,10 @@ export interface HolderPodsDeps extends RuntimeDeps {
   /** Undefined: all namespaces. */
   namespaces: readonly string[] | undefined;
   leases: Leases;
-  cache: { get(resource: ResourceName): { lease: FencedLease } | undefined };
+  cache: {
+    get(lock: LockName): { lease: FencedLease } | undefined;
+    keys(resource: ResourceName): Iterable<string>;
+  };
   resources: { get(resource: ResourceName): FencedResource | undefined };
   /** Called with the namespace on every change of an opted-in pod. */
   onPod: (namespace: string) => void;
@@ -45,7 +56,7 @@ const recoveryMs = 20_000;
 interface PodTimers {
   finishedAt?: MonoTime;
   lastStuckAt?: MonoTime;
-  /** By resource name: when the pod was first seen Stuck under its current token. */
+  /** By lock: when the pod was first seen Stuck under its current token. */
   stuck: Map<string, { token: Token; since: MonoTime }>;
 }
 
@@ -73,7 +84,7 @@ const findToken = (pod: PodObject, lease: FencedLease | undefined): Token | unde
 const vacate = async (
   { leases, clock, log, metrics }: HolderPodsDeps,
   pod: PodObject,
-  resource: ResourceName,
+  resource: LockName,
   signal: AbortSignal,
   force?: { token: Token; reason: string },
 ): Promise<void> => {
@@ -83,9 +94,9 @@ const vacate = async (
   const now = clock.wall();
   const change = force ? forced(lease.view, force.reason, now) : released(lease.view, now);
   const { outcome } = await leases.write(resource, lease, change, signal);
-  if (outcome !== "ok") throw new Error(`cannot release the Lease of ${keyOf(resource)}: ${outcome}`);
+  if (outcome !== "ok") throw new Error(`cannot release the Lease of ${lockId(resource)}: ${outcome}`);
   metrics.holdDuration.observe(heldSeconds(lease, now));
-  const fields = { resource: keyOf(resource), holder: lease.view.holder, token };
+  const fields = { resource: keyOf(resource), key: resource.key, holder: lease.view.holder, token };
   if (force) log.warn({ ...fields, reason: force.reason }, "force-released the lease of a stuck pod");
   else log.info(fields, "released the lease of a finished pod");
 };
@@ -95,12 +106,22 @@ export const watchHolderPods = async (deps: HolderPodsDeps, signal: AbortSignal)
   const { transport, namespaces, cache, resources, clock, random, log } = deps;
   const timersByUid = new Map<string, PodTimers>();
 
+  /** The pod's resources, each keyed one replaced by the keys that the pod holds. */
+  const listLocks = (pod: PodObject): LockName[] =>
+    listResources(pod).flatMap((resource): LockName[] =>
+      resources.get(resource)?.spec.keys === undefined
+        ? [resource]
+        : Array.from(cache.keys(resource), (key) => ({ ...resource, key })).filter(
+            (lock) => findToken(pod, cache.get(lock)?.lease) !== undefined,
+          ),
+    );
+
   /** Resolves with whether nothing is left to do, as does `yieldStuck`. */
   const releaseFinished = async (pod: PodObject, timers: PodTimers): Promise<boolean> => {
     timers.finishedAt ??= clock.mono();
     const agent = pod.status?.initContainerStatuses?.find(({ name }) => name === agentContainer);
     if (agent?.state?.running && elapsed(timers.finishedAt, clock.mono()) < agentGraceMs) return false;
-    for (const resource of listResources(pod)) await vacate(deps, pod, resource, signal);
+    for (const resource of listLocks(pod)) await vacate(deps, pod, resource, signal);
     return true;
   };
 
@@ -112,13 +133,14 @@ export const watchHolderPods = async (deps: HolderPodsDeps, signal: AbortSignal)
     timers.lastStuckAt = now;
     const { name, annotations } = pod.metadata;
     const seconds = readYieldSeconds(annotations?.[podAnnotations.yieldAfter] ?? "") ?? defaultYieldSeconds;
-    for (const resource of listResources(pod)) {
+    for (const resource of listLocks(pod)) {
       const token = findToken(pod, cache.get(resource)?.lease);
       if (token === undefined) continue;
-      const known = timers.stuck.get(resource.name);
+      const known = timers.stuck.get(lockId(resource));
       const since = known?.token === token ? known.since : now;
-      timers.stuck.set(resource.name, { token, since });
-      const waiters = resources.get(resource)?.status?.waiters ?? 0;
+      timers.stuck.set(lockId(resource), { token, since });
+      // Waiters for keys are not reported, so assume that there is one.
+      const waiters = resource.key === undefined ? (resources.get(resource)?.status?.waiters ?? 0) : 1;
       if (!mustYield(lifecycle, { stuckMs: elapsed(since, now), maxStuckMs: seconds * 1000, waiters }))
         continue;
       const reason = `the controller: pod ${name} was ${describePod(lifecycle)} for ${seconds} s`;

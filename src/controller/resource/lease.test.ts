@@ -19,7 +19,7 @@ describe("an existing Lease with the resource's Lease name", () => {
     ["managed and terminating", lease({ labels: ours, deletionTimestamp: "t" }), { reason: "LeaseMissing" }],
     [
       "managed, in a newer format",
-      lease({ labels: ours, annotations: { [leaseAnnotations.format]: "2" } }),
+      lease({ labels: ours, annotations: { [leaseAnnotations.format]: "3" } }),
       { reason: "NewerFormat" },
     ],
     ["of another resource", lease({ labels: { [resourceLabel]: "other" } }), { reason: "ForeignLease" }],

@@ -41,6 +41,10 @@ export interface Memory {
   highest: Token;
   /** The number of the last API server restore after which the sequence was repaired. */
   repaired: number;
+  /** With keys: the range floor that still has to be written after the sequence was raised. */
+  pendingRangeFloor?: Token | undefined;
+  /** With keys: the values for the status, and when they were sampled. */
+  keySummary?: { ceiling: Token | undefined; mark: Token | undefined; at: MonoTime };
   heartbeats: ReadonlyMap<string, Heartbeat>;
   /** The cached boundary lookup. `of` is its key: the generation and Lease uid. */
   access: { of: string; found: BoundaryAccess; at: MonoTime } | undefined;

@@ -10,6 +10,7 @@ import { checkIntervalMs, type ReconcileContext } from "./context.ts";
 import { countUnknownEffects } from "./effects.ts";
 import { reconcileGuarantee } from "./guarantee.ts";
 import { recordHistory } from "./history.ts";
+import { reconcileKeyedSequence, summarizeKeys } from "./key-tokens.ts";
 import { reconcileLease } from "./lease.ts";
 import { reconcileSequence } from "./sequence.ts";
 import { reconcileStatus } from "./status-apply.ts";
@@ -44,7 +45,8 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   const bound = binding.kind === "bound" ? binding.lease : undefined;
   // Read the boundary first: its high-water mark is a lower bound for the sequence.
   const seen = await readBoundary(context, bound);
-  const sequence = await reconcileSequence(context, bound, seen.mark);
+  const hasKeys = resource.keys !== undefined;
+  const sequence = await (hasKeys ? reconcileKeyedSequence : reconcileSequence)(context, bound, seen.mark);
   const boundary = await reconcileBoundary(context, seen, sequence);
   const { guarantee, open, events } = await reconcileGuarantee(context, seen.access, boundary.findings);
   const findings: Findings = {
@@ -56,7 +58,7 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     open,
     unknownEffects: await countUnknownEffects(context, seen),
   };
-  const dueAt = await reconcileStatus(context, {
+  const outcome = {
     lease: boundary.lease,
     findings,
     ceiling: sequence.ceiling,
@@ -64,14 +66,15 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     mark: boundary.mark,
     guarantee,
     events: [...sequence.events, ...boundary.events, ...events],
-  });
+  };
+  const dueAt = await reconcileStatus(context, hasKeys ? summarizeKeys(context, outcome) : outcome);
   const now = deps.clock.mono();
   return {
     requeueAfterMs: soonest(now, [
       ...dueAt,
       sequence.trouble?.reason === "StoreChanging" ? after(now, storeChangeRequeueMs) : undefined,
       isUnhealthy(findings) ? after(now, unhealthyRequeueMs) : undefined,
-      memory.access?.found.kind === "ready" || resource.store === "PostgreSQL"
+      hasKeys || memory.access?.found.kind === "ready" || resource.store === "PostgreSQL"
         ? after(now, checkIntervalMs)
         : undefined,
     ]),

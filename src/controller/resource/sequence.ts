@@ -13,7 +13,7 @@ import { readSequenceBackup } from "./sequence-backup.ts";
 import { parseOptionalToken } from "./status-mirror.ts";
 
 /** `store` is set if that store issues tokens and the other one is sealed. */
-type ReconciledSequence = SequenceResult & { store?: StoreName };
+export type ReconciledSequence = SequenceResult & { store?: StoreName };
 
 /** Lower bounds for the sequence. `known` is the ceiling of the other store. */
 interface SequenceBounds {
@@ -52,7 +52,8 @@ const makeConsistent = async (
       floor: resource.floor,
       lease,
       mirrored: {
-        granted: parseOptionalToken(tokens?.granted),
+        // The status does not follow the grants of keys.
+        granted: resource.keys === undefined ? parseOptionalToken(tokens?.granted) : memory.highest,
         ceiling: known === undefined ? ceiling : higher(known, ceiling ?? noToken),
       },
       mark,

@@ -66,6 +66,7 @@ test("the controller's service account has only the permissions it needs", async
     ["watch", "pods", "-n", ns],
     ["create", "jobs.batch", "-n", ns],
     ["patch", "jobs.batch", "-n", ns],
+    ["delete", "leases.coordination.k8s.io", "-n", ns],
     ["delete", "jobs.batch", "-n", ns],
     ["update", "secrets/fenceline-tls", "-n", systemNamespace],
     ["create", "secrets", "-n", systemNamespace],
@@ -73,7 +74,6 @@ test("the controller's service account has only the permissions it needs", async
     ["patch", "configmaps/fenceline-ca", "-n", ns],
   ];
   const not = [
-    ["delete", "leases.coordination.k8s.io", "-n", ns],
     ["delete", "fencedsequences.fenceline.dev"],
     ["get", "secrets", "-n", ns],
     ["get", "secrets/other", "-n", systemNamespace],

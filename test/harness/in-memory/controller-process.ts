@@ -2,7 +2,7 @@
 import type { FencedResource } from "../../../src/api/fenced-resource.ts";
 import type { FencedSequence } from "../../../src/api/fenced-sequence.ts";
 import type { LeaseObject } from "../../../src/api/lease.ts";
-import { leaderLease, leaseAnnotations, resourceLabel, systemNamespace } from "../../../src/api/names.ts";
+import { leaderLease, resourceLabel, systemNamespace } from "../../../src/api/names.ts";
 import { resourceSpec } from "../../../src/api/resource-spec.ts";
 import type { Boundaries } from "../../../src/boundary/access.ts";
 import { type Controller, makeController } from "../../../src/controller/resource/controller.ts";
@@ -18,7 +18,7 @@ import { makeKubeClient } from "../../../src/kube/client.ts";
 import type { EventRecorder } from "../../../src/kube/events.ts";
 import { fencedResourceKind, fencedSequenceKind, leaseKind } from "../../../src/kube/kinds.ts";
 import { makeElection } from "../../../src/kube/leader.ts";
-import { keyOf, makeLeases, readLease } from "../../../src/kube/leases.ts";
+import { keyOf, lockOfLease, makeLeases, readLease } from "../../../src/kube/leases.ts";
 import { makeReflector } from "../../../src/kube/reflector.ts";
 import type { Transport } from "../../../src/kube/types.ts";
 import type { Clock, Random } from "../../../src/runtime/clock.ts";
@@ -69,14 +69,14 @@ export const startProcess = (options: ProcessOptions) => {
     kind: leaseKind,
     labelSelector: resourceLabel,
     onChange({ type, object }) {
-      const { namespace, annotations } = object.metadata;
-      const of = annotations?.[leaseAnnotations.resource];
-      if (namespace === undefined || of === undefined) return;
-      const resource = { namespace, name: of };
-      if (type === "deleted") cache.drop(resource, object.metadata.uid);
-      else cache.put(resource, readLease(object, resource));
-      peers.update(keyOf(resource));
-      controller.changed(keyOf(resource));
+      const lock = lockOfLease(object);
+      if (lock === undefined) return;
+      const lease = readLease(object, lock);
+      if (type === "deleted") cache.drop(lock, object.metadata.uid);
+      else cache.put(lock, lease);
+      if (lock.key !== undefined) return controller.keyChanged(lock, lease.view);
+      peers.update(keyOf(lock));
+      controller.changed(keyOf(lock));
     },
     onInterrupted: () => cache.interrupted(),
     onResumed: () => cache.resumed(),

@@ -32,7 +32,7 @@ export const edited = (lease: LeaseObject, how: EditHow): LeaseObject => {
     case "unlabelled":
       return { ...lease, metadata: { ...metadata, labels: {} } };
     case "format":
-      annotations[leaseAnnotations.format] = "2";
+      annotations[leaseAnnotations.format] = "3";
       return { ...lease, metadata: { ...metadata, annotations } };
   }
 };

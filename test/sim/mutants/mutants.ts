@@ -159,14 +159,18 @@ export const mutants: readonly Mutant[] = [
     "the reread Lease must have a valid reserved token range",
     edit(
       commit,
-      'view === undefined || claim(view, me).kind !== "mine") return again;\n      if (view',
-      "view === undefined || view.holder !== me) return again;\n      if (view",
+      'view === undefined || claim(view, me).kind !== "mine") return again;\n      if (resource',
+      "view === undefined || view.holder !== me) return again;\n      if (resource",
     ),
   ),
   rule(
     "reread_hash",
     "the reread Lease must have the boundary hash that was compared",
-    edit(commit, "if (view.boundary !== access.hash) return done(unguarded(resource));", ""),
+    edit(
+      commit,
+      "if (resource.key === undefined && view.boundary !== access.hash) return done(unguarded(resource));",
+      "",
+    ),
   ),
   rule(
     "reread_token",
@@ -270,8 +274,8 @@ export const mutants: readonly Mutant[] = [
     ),
     edit(
       leases,
-      "create(resource: ResourceName, signal?: AbortSignal): Promise",
-      "create(resource: ResourceName, signal?: AbortSignal, first?: object): Promise",
+      "create(resource: LockName, signal?: AbortSignal): Promise",
+      "create(resource: LockName, signal?: AbortSignal, first?: object): Promise",
     ),
     edit(
       leases,
@@ -337,7 +341,7 @@ export const mutants: readonly Mutant[] = [
     "the boundary is advanced only after the token is committed",
     edit(
       commit,
-      "const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);\n  const written = await deps.leases.write(resource, known.lease, change);\n  switch",
+      "const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);",
       `if (access.kind === "ready" && access.onGrant) await access.boundary.advance(block.token, me);
   const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);
   const written = await deps.leases.write(resource, known.lease, change);
@@ -349,7 +353,7 @@ export const mutants: readonly Mutant[] = [
     "the boundary is advanced before the grant is returned",
     edit(
       advance,
-      "const advanced = await access.boundary.advance(token, me);",
+      "const advanced = await advanceMark(access.boundary, guarded, token);",
       'void access.boundary.advance(token, me);\n    const advanced = { outcome: "ok" } as Awaited<ReturnType<typeof access.boundary.advance>>;',
     ),
   ),

@@ -1,0 +1,126 @@
+/**
+ * Binds and reopens the boundary of a keyed resource. Both leave it with the marks of the held keys and a floor that
+ * covers every other token. Every function throws if the reconcile must be retried.
+ */
+import { requireKeyMarks, type UsableBoundary } from "../../boundary/access.ts";
+import type { Advance, KeyAdvance, KeyMarks } from "../../boundary/port.ts";
+import { keyedBinding, unboundKeys, withRangeFloor } from "../../core/keyed-lease.ts";
+import { drained, forced, grantedToken, type LeaseChange } from "../../core/lease.ts";
+import { higher, noToken, type Token } from "../../core/token.ts";
+import { type FencedLease, keyOf, lockId } from "../../kube/leases.ts";
+import { noHolder } from "./boundary-plan.ts";
+import type { ReconcileContext } from "./context.ts";
+import { forEachLimited, removeMarks } from "./key-cleanup.ts";
+
+/** Returns the sequence's new ceiling. With a `count` of 0, that bounds every token reserved so far. */
+const reserve = async (
+  { deps, resource, signal }: ReconcileContext,
+  count: bigint,
+  atLeast: Token,
+): Promise<Token> => {
+  const reserved = await deps.storeOf(resource)?.reserve(keyOf(resource), count, atLeast, signal);
+  if (reserved?.outcome !== "reserved")
+    throw new Error(`cannot reserve tokens for ${keyOf(resource)}: ${reserved?.outcome}`);
+  return reserved.ceiling;
+};
+
+const write = async (
+  { deps, resource, signal }: ReconcileContext,
+  lease: FencedLease,
+  change: LeaseChange,
+  key?: string,
+): Promise<FencedLease> => {
+  const lock = { ...resource, key };
+  const written = await deps.leases.write(lock, lease, change, signal);
+  if (written.outcome !== "ok")
+    throw new Error(`cannot update the Lease of ${lockId(lock)}: ${written.message}`);
+  return written.object;
+};
+
+const listHeld = async ({ deps, resource, signal }: ReconcileContext) =>
+  [...(await deps.leases.listKeys(resource, signal))].flatMap(([key, lease]) => {
+    const { holder } = lease.view;
+    const token = grantedToken(lease.view);
+    return holder === undefined || token === noToken ? [] : [{ key, token, holder, lease }];
+  });
+
+/** Throws unless the boundary compared the token. */
+const wasAccepted = (advance: KeyAdvance): boolean => {
+  if (advance.outcome === "ok") return true;
+  if (advance.outcome === "refused" || advance.outcome === "below_floor") return false;
+  throw new Error(
+    `cannot advance a key: ${advance.outcome === "unknown" ? advance.message : advance.outcome}`,
+  );
+};
+
+/** The boundary may be in use, as after a change of its Secret, so marks that are already correct are not touched. */
+const copyMarks = async (context: ReconcileContext, marks: KeyMarks, floor: Token): Promise<void> => {
+  const { deps, signal } = context;
+  const held = await listHeld(context);
+  const existing = new Map((await marks.list(signal)).map(({ key, token }) => [key, token]));
+  await forEachLimited(held, async ({ key, token, holder, lease }) => {
+    if (existing.get(key) === token || wasAccepted(await marks.advance(key, token, holder, signal))) return;
+    const why = "the controller: the new boundary rejects this token";
+    await write(context, lease, forced(lease.view, why, deps.clock.wall()), key);
+  });
+  await marks.raiseFloor(floor, signal);
+  const current = new Map(held.map(({ key, token }) => [key, token]));
+  const listStale = async () =>
+    (await marks.list(signal)).filter(({ key, token }) => token <= floor && current.get(key) !== token);
+  await removeMarks(marks, await listStale(), signal);
+  const inUse = await listStale();
+  if (inUse.length === 0) return;
+  // Unlike a removal, an advance ends the transactions of old holders.
+  const unused = await reserve(context, 1n, floor);
+  await forEachLimited(inUse, async ({ key }) =>
+    wasAccepted(await marks.advance(key, unused, noHolder, signal)),
+  );
+};
+
+/** Unbinds the resource's Lease, copies the marks, and binds that same version of the Lease. [R] */
+export const bindKeys = async (
+  context: ReconcileContext,
+  access: UsableBoundary,
+  seen: FencedLease,
+  mark: Token,
+): Promise<FencedLease> => {
+  const { clock } = context.deps;
+  // A holder remains if the resource was recreated with keys.
+  const vacated =
+    seen.view.holder === undefined
+      ? drained(seen.view, clock.wall())
+      : forced(seen.view, "the controller: the resource now has keys", clock.wall());
+  const unbound =
+    seen.view.boundary === unboundKeys
+      ? seen
+      : await write(context, seen, { ...vacated, boundary: unboundKeys });
+  const floor = await reserve(context, 0n, higher(mark, grantedToken(unbound.view)));
+  if (access.kind === "ready") await copyMarks(context, requireKeyMarks(access.boundary), floor);
+  return write(context, unbound, {
+    ...withRangeFloor(unbound.view, floor, clock.wall()),
+    boundary: keyedBinding(access.hash),
+  });
+};
+
+/** Call after observing `closing`, so that the floor and the list cover every token that was returned. [R] */
+export const reopenKeys = async (
+  context: ReconcileContext,
+  marks: KeyMarks,
+  closing: string,
+  mark: Token,
+): Promise<Advance> => {
+  const floor = await reserve(context, 0n, mark);
+  const held = (await listHeld(context)).map(({ key, token, holder }) => ({ key, token, holder }));
+  return marks.reopen(floor, held, closing, context.signal);
+};
+
+/** Raises the sequence to `atLeast`, and discards the reserved ranges of all keys. */
+export const discardKeyRanges = async (
+  context: ReconcileContext,
+  lease: FencedLease,
+  atLeast: Token,
+): Promise<FencedLease> => {
+  const { view } = lease;
+  const floor = await reserve(context, 0n, higher(atLeast, grantedToken(view)));
+  return write(context, lease, withRangeFloor(view, floor, context.deps.clock.wall()));
+};

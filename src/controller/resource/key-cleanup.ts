@@ -1,0 +1,148 @@
+/**
+ * Deletes the Leases of idle keys, and the marks of keys without a Lease. A Lease is idle once it could have been taken
+ * over for `spec.keys.idleSeconds`. The keys of a deleted resource have no idle time.
+ */
+import { keyOfLabel, resourceLabelValue } from "../../api/names.ts";
+import { resourceSpec } from "../../api/resource-spec.ts";
+import { requireKeyMarks } from "../../boundary/access.ts";
+import type { KeyMark, KeyMarks } from "../../boundary/port.ts";
+import { bindsKeys, removableAt } from "../../core/keyed-lease.ts";
+import { initialDurationSeconds, leaseFormat } from "../../core/lease.ts";
+import { messageOf } from "../../core/message.ts";
+import { type Observation, observe } from "../../core/observation.ts";
+import type { ResourceSpec } from "../../core/resource.ts";
+import { elapsed } from "../../core/time.ts";
+import {
+  type FencedLease,
+  keyOf,
+  leaseRef,
+  lockOfLease,
+  readLease,
+  type ResourceName,
+} from "../../kube/leases.ts";
+import { makeQueue, type Reconciled } from "../../kube/work-queue.ts";
+import { cachedLease, type ControllerDeps } from "./context.ts";
+
+/** Concurrent requests per resource, which compete with grants and renewals. */
+const maxConcurrent = 8;
+/** Each mark takes a lock in the boundary. */
+const maxMarksPerRemoval = 200;
+
+/** Waits for the running calls even after a failure, so that a retry never overlaps them. */
+export const forEachLimited = async <T>(
+  items: readonly T[],
+  run: (item: T) => Promise<unknown>,
+): Promise<void> => {
+  const remaining = items.values();
+  const work = async () => {
+    for (const item of remaining) await run(item);
+  };
+  for (const result of await Promise.allSettled(Array.from({ length: maxConcurrent }, work)))
+    if (result.status === "rejected") throw result.reason;
+};
+
+export const removeMarks = async (
+  marks: KeyMarks,
+  stale: readonly KeyMark[],
+  signal: AbortSignal,
+): Promise<void> => {
+  for (let start = 0; start < stale.length; start += maxMarksPerRemoval)
+    await marks.remove(stale.slice(start, start + maxMarksPerRemoval), signal);
+};
+
+/** Reads the Leases after the marks. A token is committed before it becomes a mark, so one without a Lease has ended. */
+const sweepMarks = async (
+  { caches, boundaries, leases }: ControllerDeps,
+  resource: ResourceSpec,
+  signal: AbortSignal,
+): Promise<void> => {
+  const own = cachedLease(caches, resource)?.view;
+  if (own === undefined) return;
+  const access = await boundaries.find(resource, own.uid, { signal });
+  if (access.kind !== "ready" || !bindsKeys(own, access.hash)) return;
+  const marks = requireKeyMarks(access.boundary);
+  const { namespace, name } = resource;
+  const unwatched = (await marks.list(signal)).filter(
+    ({ key }) => caches.leases.get(leaseRef({ namespace, name, key })) === undefined,
+  );
+  if (unwatched.length === 0) return;
+  const live = await leases.listKeys(resource, signal);
+  const ended = unwatched.filter(({ key }) => !live.has(key));
+  await removeMarks(marks, ended, signal);
+};
+
+const sweepIntervalMs = (idleSeconds = 0): number => Math.min(Math.max(idleSeconds * 250, 1_000), 15_000);
+
+/** Runs on the leader until `signal` is aborted. */
+export const startKeyCleanup = (deps: ControllerDeps, signal: AbortSignal) => {
+  const { caches, leases, clock, random, log } = deps;
+  /** By resource, then by Lease uid. A resource has an entry for as long as it is swept periodically. */
+  const observed = new Map<string, Map<string, Observation>>();
+
+  const findIdle = (name: ResourceName, resource: ResourceSpec | undefined) => {
+    const previous = observed.get(keyOf(name));
+    const observations = new Map<string, Observation>();
+    const idle: FencedLease[] = [];
+    const label = resourceLabelValue(name.name);
+    const now = clock.mono();
+    for (const object of caches.leases.list()) {
+      const { namespace, labels, uid } = object.metadata;
+      const lock =
+        namespace === name.namespace && labels?.[keyOfLabel] === label ? lockOfLease(object) : undefined;
+      if (lock?.key === undefined) continue;
+      const lease = readLease(object, lock);
+      const { view } = lease;
+      if (view.terminating || view.format > leaseFormat) continue;
+      const observation = observe(previous?.get(uid), view, caches.leases.epoch(), now);
+      observations.set(uid, observation);
+      const timing = resource ?? {
+        durationSeconds: view.durationSeconds ?? initialDurationSeconds,
+        lockDelaySeconds: 0,
+      };
+      const idleMs = elapsed(removableAt(observation, view, timing), now);
+      if (idleMs >= (resource?.keys?.idleSeconds ?? 0) * 1000) idle.push(lease);
+    }
+    observed.set(keyOf(name), observations);
+    return idle;
+  };
+
+  const reconcile = async (id: string): Promise<Reconciled> => {
+    const [namespace = "", name = ""] = id.split("/");
+    const object = caches.resources.get({ namespace, name });
+    const resource = object && resourceSpec(object);
+    try {
+      await forEachLimited(findIdle({ namespace, name }, resource), async (lease) => {
+        signal.throwIfAborted();
+        const removed = await leases.remove(lease, signal);
+        // After a conflict the key is in use again.
+        if (removed.outcome !== "ok" && removed.outcome !== "gone" && removed.outcome !== "conflict")
+          throw new Error(removed.message);
+      });
+      if (resource?.keys !== undefined) await sweepMarks(deps, resource, signal);
+    } catch (error) {
+      // Not rethrown: the queue's backoff would let Leases accumulate while only the boundary is down.
+      if (!signal.aborted) log.warn({ resource: id, error: messageOf(error) }, "failed to remove idle keys");
+    }
+    if (resource?.keys !== undefined || observed.get(id)?.size !== 0)
+      return { requeueAfterMs: sweepIntervalMs(resource?.keys?.idleSeconds) };
+    observed.delete(id);
+    return {};
+  };
+
+  const queue = makeQueue({ name: "keys", reconcile, concurrency: 2, clock, random, log });
+
+  /** Sweeps the resource for as long as it has `spec.keys` or Leases of keys. */
+  const track = (resource: ResourceName): void => {
+    const id = keyOf(resource);
+    if (observed.has(id)) return;
+    observed.set(id, new Map());
+    queue.add(id);
+  };
+
+  for (const { metadata, spec } of caches.resources.list()) if (spec.keys !== undefined) track(metadata);
+  for (const object of caches.leases.list()) {
+    const lock = lockOfLease(object);
+    if (lock?.key !== undefined) track(lock);
+  }
+  return { track, drain: () => queue.drain(signal) };
+};
