@@ -1,0 +1,17 @@
+import { expect, test } from "vitest";
+import { isLong } from "../long.ts";
+import { simulateKeys } from "./simulate.ts";
+
+test("keys keep the invariants under faults, and leave nothing behind", {
+  timeout: isLong ? 3_600_000 : 300_000,
+}, async () => {
+  const seeds = isLong ? 1_000 : 8;
+  const runs = [];
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    const { violations, counts } = await simulateKeys(seed);
+    expect({ seed, violation: violations[0] }).toEqual({ seed, violation: undefined });
+    runs.push(counts);
+  }
+  for (const name of ["granted", "takeovers", "deleted", "bound"] as const)
+    expect(runs.reduce((sum, counts) => sum + counts[name], 0)).toBeGreaterThan(seeds);
+});

@@ -1,0 +1,162 @@
+/** One seeded run of a keyed resource: callers contend for a few keys under faults, then everything must be cleaned up. */
+import { leaseKind } from "../../../src/kube/kinds.ts";
+import { leaseRef } from "../../../src/kube/leases.ts";
+import { type Dice, makeDice } from "../dice.ts";
+import type { Link, LinkFaults } from "../network.ts";
+import { makeKeyChecker } from "./checker.ts";
+import { accounts, boundaryIn, type KeyWorld, makeKeyWorld } from "./world.ts";
+
+const keys = ["a", "b", "c", "d"] as const;
+const faultsEndMs = 60_000;
+
+/** Restoring etcd is not combined with restoring or changing the boundary: no record of the tokens would survive. */
+const modes = ["no boundary", "boundary changes", "boundary restores", "etcd restores"] as const;
+
+interface KeyRun {
+  world: KeyWorld;
+  dice: Dice;
+  checker: ReturnType<typeof makeKeyChecker>;
+}
+
+const acquire = async (
+  { world, checker }: KeyRun,
+  replica: 0 | 1,
+  key: string,
+  attempt: string,
+  waitMs: number,
+) => {
+  const { coordinator, actor, ready } = world.replicas[replica];
+  await ready;
+  await actor.gate();
+  const call = {
+    resource: { ...accounts, key },
+    caller: { identity: "user:w", attempt },
+    note: undefined,
+    waitMs,
+  };
+  const result = await coordinator.acquire(call, new AbortController().signal);
+  if (result.outcome !== "granted") return undefined;
+  checker.returned(key, result.token, result.holder);
+  return result.token;
+};
+
+/** Acquires a key with retries, renews it, and usually releases it. */
+const runAttempt = async (run: KeyRun, attempt: string) => {
+  const { world, dice } = run;
+  const key = dice.pick(...keys);
+  const lock = { ...accounts, key };
+  const caller = { identity: "user:w", attempt };
+  const coordinator = () => world.replicas[dice.pick(0, 1)].coordinator;
+  const tryOnce = () => acquire(run, dice.pick(0, 1), key, attempt, dice.pick(0, 500));
+  const token = (await tryOnce()) ?? (await tryOnce());
+  if (token === undefined) return;
+  for (let renewals = dice.pick(0, 0, 0, 3); renewals > 0; renewals -= 1) {
+    await world.time.sleep(1_000);
+    await coordinator().renew(lock, caller, token);
+  }
+  if (dice.chance(0.85)) await coordinator().release(lock, caller, token);
+  else if (dice.chance(0.5)) await coordinator().force(lock, "operator", "simulated");
+};
+
+const injectFault = ({ world, dice, checker }: KeyRun, mode: (typeof modes)[number]): void => {
+  const { time, replicas, databases, api } = world;
+  const later = (act: () => void) => void time.at(time.now() + dice.int(500, 6_000), act);
+  const index = dice.pick(0, 1);
+  const { actor, link } = replicas[index];
+  const degrade = (target: Link) =>
+    later(
+      target.add(
+        dice.pick<Partial<LinkFaults>>(
+          { losesAnswers: 0.1 },
+          { breaks: 0.3, stallMs: 500 },
+          { slowMs: 300 },
+          { stalls: 0.2, stallMs: 4_000 },
+          { doubles: 0.8, stallMs: 15_000 },
+        ),
+      ),
+    );
+  const disrupt = {
+    "no boundary": () => void world.admin.remove(leaseKind, leaseRef(accounts), {}),
+    "boundary changes"() {
+      const { inUse } = databases[dice.pick("a", "b")];
+      inUse.add(dice.pick(...keys));
+      later(() => inUse.clear());
+      void world.patch({ boundary: boundaryIn(dice.pick("a", "b")) });
+    },
+    "boundary restores"() {
+      const backup = structuredClone(databases.a);
+      later(() => Object.assign(databases.a, backup, { closing: String(time.now()) }));
+    },
+    "etcd restores"() {
+      const snapshot = api.snapshot();
+      later(() => {
+        checker.restored();
+        api.restore(snapshot);
+        if (dice.chance(0.5)) databases.a.closing = String(time.now());
+        // Replicas that start after the restore cannot detect it.
+        for (const each of [0, 1] as const) world.restart(each);
+      });
+    },
+  }[mode];
+  const pause = () => {
+    actor.pause();
+    later(() => actor.resume());
+  };
+  dice.pick(
+    () => degrade(link),
+    () => degrade(link),
+    () => degrade(world.databaseLink),
+    () => degrade(world.databaseLink),
+    pause,
+    () => world.restart(index),
+    disrupt,
+    disrupt,
+    disrupt,
+  )();
+};
+
+/** Once faults have stopped, every key can be acquired and written, and nothing remains afterwards. */
+const checkRecovery = async (run: KeyRun): Promise<void> => {
+  const { world, checker } = run;
+  const database = world.bindings.get((await world.leases.get(accounts))?.view.boundary ?? "");
+  for (const key of keys) {
+    const token = await world.finish(acquire(run, 1, key, `last-${key}`, 10_000));
+    await world.pass(2_000);
+    if (token === undefined || (database !== undefined && database.keys.get(key)?.token !== token))
+      checker.report("stuck", `key ${key} is unusable after the faults ended`);
+  }
+  await world.pass(10_000);
+  const leases = (await world.leases.listKeys(accounts)).size;
+  const marks = database?.keys.size ?? 0;
+  const cached = world.replicas[0].cache.keys(accounts).size + world.replicas[1].cache.keys(accounts).size;
+  if (leases + marks + cached > 0)
+    checker.report("leak", `${leases} Leases, ${marks} marks and ${cached} cache entries remain`);
+};
+
+export const simulateKeys = async (seed: number) => {
+  const dice = makeDice(seed);
+  const mode = modes[seed % modes.length] ?? modes[0];
+  const checker = makeKeyChecker(() => world, mode !== "no boundary");
+  const world: KeyWorld = await makeKeyWorld({
+    seed,
+    twoLeaders: dice.chance(0.3),
+    onCommit: (commit) => checker.committed(commit),
+    onBoundaryCall: checker.checkMarks,
+  });
+  const run = { world, dice, checker };
+  await world.create({
+    keys: { maxLive: dice.pick(2, 3, 100), idleSeconds: 1 },
+    lease: { durationSeconds: 3 },
+    tokens: { reserve: dice.pick(1, 2, 64) },
+    ...(mode !== "no boundary" && { boundary: boundaryIn("a") }),
+  });
+  const { time } = world;
+  for (let at = 1_000; at < faultsEndMs; at += dice.pick(1, 5, 200, 400, 1_500))
+    time.at(at, () => void runAttempt(run, `attempt-${at}`));
+  for (let at = 2_000; at < faultsEndMs; at += dice.int(200, 4_000))
+    time.at(at, () => injectFault(run, mode));
+  await time.run(faultsEndMs + 45_000);
+  await checkRecovery(run);
+  for (const { coordinator } of Object.values(world.replicas)) coordinator.drain();
+  return { violations: checker.violations, counts: checker.counts };
+};
