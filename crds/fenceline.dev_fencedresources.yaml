@@ -179,12 +179,13 @@ spec:
                   properties:
                     type:
                       default: None
-                      description: "System that enforces fencing tokens: PostgreSQL, Gateway or None (default; the guarantee is then Advisory)."
+                      description: "System that enforces fencing tokens: PostgreSQL, Gateway, Kubernetes or None (default; the guarantee is then Advisory)."
                       type: string
                       enum:
                         - None
                         - PostgreSQL
                         - Gateway
+                        - Kubernetes
                     advance:
                       default: OnGrant
                       description: "When older tokens become stale: OnGrant (default), before the grant is returned; or OnFirstWrite, at the new holder's first write."
@@ -377,6 +378,47 @@ spec:
                       required:
                         - upstream
                       description: An HTTP service behind the gateway. Required with type Gateway, and not allowed otherwise.
+                    kubernetes:
+                      type: object
+                      properties:
+                        objects:
+                          minItems: 1
+                          maxItems: 24
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              apiVersion:
+                                type: string
+                                maxLength: 317
+                                pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?\/)?[a-z][-a-z0-9]*$
+                                description: "API version, such as v1 or apps/v1: up to 317 characters."
+                              resource:
+                                type: string
+                                maxLength: 63
+                                pattern: ^[a-z][-a-z0-9]*$
+                                description: "Lower-case plural of the kind, as in RBAC rules, such as deployments: up to 63 characters."
+                              name:
+                                type: string
+                                maxLength: 253
+                                pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._:]*$
+                                description: "Name of the object, in the namespace of the FencedResource: 1 to 253 characters."
+                            required:
+                              - apiVersion
+                              - resource
+                              - name
+                            x-kubernetes-validations:
+                              - rule: "!self.apiVersion.startsWith('fenceline.dev/') && !self.apiVersion.startsWith('coordination.k8s.io/') && !(self.apiVersion == 'batch/v1' && self.resource == 'jobs')"
+                                message: "Jobs, Leases and Fenceline's own kinds cannot be guarded: remove this entry"
+                          description: "Objects that can be changed or deleted only with the current token: 1 to 24. They need not exist yet."
+                          x-kubernetes-list-type: map
+                          x-kubernetes-list-map-keys:
+                            - apiVersion
+                            - resource
+                            - name
+                      required:
+                        - objects
+                      description: Objects in this cluster. Required with type Kubernetes, and not allowed otherwise.
                   description: The system that makes writes durable and checks their fencing tokens.
                   x-kubernetes-validations:
                     - rule: (self.type == 'PostgreSQL') == has(self.postgresql)
@@ -385,9 +427,15 @@ spec:
                     - rule: (self.type == 'Gateway') == has(self.gateway)
                       message: "must be set if and only if type is Gateway: set both or neither"
                       fieldPath: .gateway
+                    - rule: (self.type == 'Kubernetes') == has(self.kubernetes)
+                      message: "must be set if and only if type is Kubernetes: set both or neither"
+                      fieldPath: .kubernetes
                     - rule: "!has(self.postgresql) || !has(self.postgresql.connectionTokens) || !self.postgresql.connectionTokens || (self.postgresql.mode == 'Hold' && self.advance == 'OnGrant')"
                       message: "requires mode Hold and advance OnGrant: change those fields, or remove this one"
                       fieldPath: .postgresql.connectionTokens
+                    - rule: self.type != 'Kubernetes' || self.advance == 'OnGrant'
+                      message: must be OnGrant with type Kubernetes, because a write cannot raise the high-water mark
+                      fieldPath: .advance
                 keys:
                   type: object
                   properties:

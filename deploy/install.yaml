@@ -250,12 +250,13 @@ spec:
                   properties:
                     type:
                       default: None
-                      description: "System that enforces fencing tokens: PostgreSQL, Gateway or None (default; the guarantee is then Advisory)."
+                      description: "System that enforces fencing tokens: PostgreSQL, Gateway, Kubernetes or None (default; the guarantee is then Advisory)."
                       type: string
                       enum:
                         - None
                         - PostgreSQL
                         - Gateway
+                        - Kubernetes
                     advance:
                       default: OnGrant
                       description: "When older tokens become stale: OnGrant (default), before the grant is returned; or OnFirstWrite, at the new holder's first write."
@@ -448,6 +449,47 @@ spec:
                       required:
                         - upstream
                       description: An HTTP service behind the gateway. Required with type Gateway, and not allowed otherwise.
+                    kubernetes:
+                      type: object
+                      properties:
+                        objects:
+                          minItems: 1
+                          maxItems: 24
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              apiVersion:
+                                type: string
+                                maxLength: 317
+                                pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?\/)?[a-z][-a-z0-9]*$
+                                description: "API version, such as v1 or apps/v1: up to 317 characters."
+                              resource:
+                                type: string
+                                maxLength: 63
+                                pattern: ^[a-z][-a-z0-9]*$
+                                description: "Lower-case plural of the kind, as in RBAC rules, such as deployments: up to 63 characters."
+                              name:
+                                type: string
+                                maxLength: 253
+                                pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._:]*$
+                                description: "Name of the object, in the namespace of the FencedResource: 1 to 253 characters."
+                            required:
+                              - apiVersion
+                              - resource
+                              - name
+                            x-kubernetes-validations:
+                              - rule: "!self.apiVersion.startsWith('fenceline.dev/') && !self.apiVersion.startsWith('coordination.k8s.io/') && !(self.apiVersion == 'batch/v1' && self.resource == 'jobs')"
+                                message: "Jobs, Leases and Fenceline's own kinds cannot be guarded: remove this entry"
+                          description: "Objects that can be changed or deleted only with the current token: 1 to 24. They need not exist yet."
+                          x-kubernetes-list-type: map
+                          x-kubernetes-list-map-keys:
+                            - apiVersion
+                            - resource
+                            - name
+                      required:
+                        - objects
+                      description: Objects in this cluster. Required with type Kubernetes, and not allowed otherwise.
                   description: The system that makes writes durable and checks their fencing tokens.
                   x-kubernetes-validations:
                     - rule: (self.type == 'PostgreSQL') == has(self.postgresql)
@@ -456,9 +498,15 @@ spec:
                     - rule: (self.type == 'Gateway') == has(self.gateway)
                       message: "must be set if and only if type is Gateway: set both or neither"
                       fieldPath: .gateway
+                    - rule: (self.type == 'Kubernetes') == has(self.kubernetes)
+                      message: "must be set if and only if type is Kubernetes: set both or neither"
+                      fieldPath: .kubernetes
                     - rule: "!has(self.postgresql) || !has(self.postgresql.connectionTokens) || !self.postgresql.connectionTokens || (self.postgresql.mode == 'Hold' && self.advance == 'OnGrant')"
                       message: "requires mode Hold and advance OnGrant: change those fields, or remove this one"
                       fieldPath: .postgresql.connectionTokens
+                    - rule: self.type != 'Kubernetes' || self.advance == 'OnGrant'
+                      message: must be OnGrant with type Kubernetes, because a write cannot raise the high-water mark
+                      fieldPath: .advance
                 keys:
                   type: object
                   properties:
@@ -1765,6 +1813,77 @@ spec:
       message: "deleting this CRD deletes every FencedTask with its result and checkpoint. To confirm: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
       reason: Forbidden
 ---
+# Source: fenceline/templates/policies/guarded-objects.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: guarded-objects.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Changing or deleting an object of a Kubernetes boundary requires the current fencing token. Status, finalizers and garbage collection are exempt.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+        - key: fenceline.dev/guarded-uid
+          operator: Exists
+    resourceRules:
+      - apiGroups:
+          - "*"
+        apiVersions:
+          - "*"
+        operations:
+          - UPDATE
+          - DELETE
+        resources:
+          - "*/*"
+  matchConditions:
+    - name: guarded
+      expression: oldObject != null && oldObject.metadata.?labels[?'fenceline.dev/guarded-uid'].orValue('') == oldObject.metadata.?uid.orValue('-') || object != null && object.metadata.?labels[?'fenceline.dev/guarded-uid'].orValue('') == object.metadata.?uid.orValue('-')
+  variables:
+    - name: guarded
+      expression: oldObject != null && oldObject.metadata.?labels[?'fenceline.dev/guarded-uid'].orValue('') == oldObject.metadata.?uid.orValue('-')
+    - name: resource
+      expression: request.namespace + '/' + oldObject.metadata.?labels[?'fenceline.dev/guarded-by'].orValue('')
+    - name: presented
+      expression: request.userInfo.?extra[?'fenceline.dev/token'].orValue([]).filter(each, each.startsWith(variables.resource + ':'))
+    - name: current
+      expression: size(variables.presented) > 0 && variables.presented.all(each, each == variables.resource + ':' + oldObject.metadata.?labels[?'fenceline.dev/mark'].orValue('').split('.')[1])
+    - name: record
+      expression: "object == null ? '' : string(object.metadata.?annotations[?'fenceline.dev/unguarded'].orValue(''))"
+    - name: unguarding
+      expression: variables.guarded && variables.record != '' && !(object != null && object.metadata.?labels[?'fenceline.dev/guarded-uid'].orValue('') == object.metadata.?uid.orValue('-'))
+    - name: terminating
+      expression: has(oldObject.metadata.deletionTimestamp) || has(namespaceObject.metadata.deletionTimestamp)
+    - name: exempt
+      expression: "request.userInfo.username in ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:serviceaccount:kube-system:namespace-controller', 'system:kube-controller-manager'] || variables.unguarding || (object == null ? variables.terminating : request.?subResource.orValue('') == 'status' || object.metadata.?annotations == oldObject.metadata.?annotations && dyn(object).all(key, key in ['apiVersion', 'kind', 'metadata', 'status'] || key in dyn(oldObject) && dyn(object)[key] == dyn(oldObject)[key]) && dyn(oldObject).all(key, key in ['apiVersion', 'kind', 'metadata', 'status'] || key in dyn(object)) && object.metadata.?labels.orValue({}).all(key, key in ['fenceline.dev/guarded-by', 'fenceline.dev/mark', 'fenceline.dev/guarded-uid'] || key in oldObject.metadata.?labels.orValue({}) && object.metadata.?labels.orValue({})[key] == oldObject.metadata.?labels.orValue({})[key]) && oldObject.metadata.?labels.orValue({}).all(key, key in ['fenceline.dev/guarded-by', 'fenceline.dev/mark', 'fenceline.dev/guarded-uid'] || key in object.metadata.?labels.orValue({})) && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences)"
+  validations:
+    - expression: "!variables.guarded || variables.current || size(variables.presented) == 0"
+      messageExpression: "'stale_fencing_token: the request has ' + variables.presented[0] + ', but the current token is ' + oldObject.metadata.?labels[?'fenceline.dev/mark'].orValue('').split('.')[1] + ': stop, and acquire the resource again'"
+      message: "stale_fencing_token: stop, and acquire the resource again"
+      reason: Forbidden
+    - expression: "!variables.guarded || size(variables.presented) > 0 || variables.exempt"
+      messageExpression: "'missing_fencing_token: this object is guarded: run the command with \"fenceline exec --resource ' + variables.resource + '\", or in an emergency run \"' + 'fenceline objects unguard ' + variables.resource + ' --reason ...' + '\"'"
+      message: 'missing_fencing_token: run the command with "fenceline exec"'
+      reason: Forbidden
+    - expression: object == null || object.metadata.?labels[?'fenceline.dev/guarded-by'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/guarded-by'].orValue('') && object.metadata.?labels[?'fenceline.dev/mark'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/mark'].orValue('') && object.metadata.?labels[?'fenceline.dev/guarded-uid'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/guarded-uid'].orValue('') || variables.unguarding || request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller'] && object != null && object.metadata.?labels[?'fenceline.dev/guarded-uid'].orValue('') == object.metadata.?uid.orValue('-') && (!variables.guarded || object.metadata.?labels[?'fenceline.dev/guarded-by'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/guarded-by'].orValue('') && int(object.metadata.?labels[?'fenceline.dev/mark'].orValue('').split('.')[1]) > int(oldObject.metadata.?labels[?'fenceline.dev/mark'].orValue('').split('.')[1]))
+      message: 'only Fenceline sets the labels fenceline.dev/guarded-by, fenceline.dev/mark, fenceline.dev/guarded-uid, and the mark only increases: use apply or patch without these labels instead of replace, or remove the guard with "fenceline objects unguard"'
+      reason: Forbidden
+    - expression: "!variables.unguarding || authorizer.group('fenceline.dev').resource('fencedresources').namespace(request.namespace).name(oldObject.metadata.?labels[?'fenceline.dev/guarded-by'].orValue('')).check('force').allowed()"
+      messageExpression: "request.userInfo.username + ' may not remove this guard: it needs the verb force on the FencedResource ' + variables.resource"
+      message: removing a guard needs the verb force on its FencedResource
+      reason: Forbidden
+    - expression: "!variables.unguarding || variables.record.startsWith(request.userInfo.username + ': ') && size(variables.record.trim()) > size(request.userInfo.username) + 2"
+      messageExpression: "'set the annotation fenceline.dev/unguarded to \"' + request.userInfo.username + ': REASON\"'"
+      message: 'set the annotation fenceline.dev/unguarded to "USER: REASON"'
+      reason: Invalid
+  auditAnnotations:
+    - key: unguarded
+      valueExpression: "variables.unguarding ? variables.record : ''"
+---
 # Source: fenceline/templates/policies/key-leases.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
@@ -1864,6 +1983,113 @@ spec:
       messageExpression: "'fenceline.dev/token cannot decrease from ' + variables.oldToken + ' to ' + (variables.token == '' ? 'nothing' : variables.token) + ': tokens must keep increasing'"
       message: "fenceline.dev/token cannot decrease: tokens must keep increasing"
       reason: Invalid
+---
+# Source: fenceline/templates/policies/object-lists.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: object-lists.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: "Prevents privilege escalation: guarding a Kubernetes object requires permission to update it."
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - fencedresources
+  matchConditions:
+    - name: kubernetes
+      expression: object.?spec.?boundary.?kubernetes.hasValue()
+  variables:
+    - name: added
+      expression: object.spec.boundary.kubernetes.objects.filter(each, oldObject == null || !has(oldObject.spec.boundary.kubernetes) || !(each in oldObject.spec.boundary.kubernetes.objects))
+    - name: checks
+      expression: "variables.added.map(each, authorizer.group(each.apiVersion.contains('/') ? each.apiVersion.split('/')[0] : '').resource(each.resource).namespace(request.namespace).name(each.name))"
+    - name: messages
+      expression: "variables.added.map(each, request.userInfo.username + ' may not update ' + each.resource + '/' + each.name + ', which spec.boundary.kubernetes.objects lists: request update permission on that object')"
+  validations:
+    - expression: size(variables.added) <= 0 || variables.checks[0].check('update').allowed()
+      messageExpression: string(variables.messages[0])
+      reason: Forbidden
+    - expression: size(variables.added) <= 1 || variables.checks[1].check('update').allowed()
+      messageExpression: string(variables.messages[1])
+      reason: Forbidden
+    - expression: size(variables.added) <= 2 || variables.checks[2].check('update').allowed()
+      messageExpression: string(variables.messages[2])
+      reason: Forbidden
+    - expression: size(variables.added) <= 3 || variables.checks[3].check('update').allowed()
+      messageExpression: string(variables.messages[3])
+      reason: Forbidden
+    - expression: size(variables.added) <= 4 || variables.checks[4].check('update').allowed()
+      messageExpression: string(variables.messages[4])
+      reason: Forbidden
+    - expression: size(variables.added) <= 5 || variables.checks[5].check('update').allowed()
+      messageExpression: string(variables.messages[5])
+      reason: Forbidden
+    - expression: size(variables.added) <= 6 || variables.checks[6].check('update').allowed()
+      messageExpression: string(variables.messages[6])
+      reason: Forbidden
+    - expression: size(variables.added) <= 7 || variables.checks[7].check('update').allowed()
+      messageExpression: string(variables.messages[7])
+      reason: Forbidden
+    - expression: size(variables.added) <= 8 || variables.checks[8].check('update').allowed()
+      messageExpression: string(variables.messages[8])
+      reason: Forbidden
+    - expression: size(variables.added) <= 9 || variables.checks[9].check('update').allowed()
+      messageExpression: string(variables.messages[9])
+      reason: Forbidden
+    - expression: size(variables.added) <= 10 || variables.checks[10].check('update').allowed()
+      messageExpression: string(variables.messages[10])
+      reason: Forbidden
+    - expression: size(variables.added) <= 11 || variables.checks[11].check('update').allowed()
+      messageExpression: string(variables.messages[11])
+      reason: Forbidden
+    - expression: size(variables.added) <= 12 || variables.checks[12].check('update').allowed()
+      messageExpression: string(variables.messages[12])
+      reason: Forbidden
+    - expression: size(variables.added) <= 13 || variables.checks[13].check('update').allowed()
+      messageExpression: string(variables.messages[13])
+      reason: Forbidden
+    - expression: size(variables.added) <= 14 || variables.checks[14].check('update').allowed()
+      messageExpression: string(variables.messages[14])
+      reason: Forbidden
+    - expression: size(variables.added) <= 15 || variables.checks[15].check('update').allowed()
+      messageExpression: string(variables.messages[15])
+      reason: Forbidden
+    - expression: size(variables.added) <= 16 || variables.checks[16].check('update').allowed()
+      messageExpression: string(variables.messages[16])
+      reason: Forbidden
+    - expression: size(variables.added) <= 17 || variables.checks[17].check('update').allowed()
+      messageExpression: string(variables.messages[17])
+      reason: Forbidden
+    - expression: size(variables.added) <= 18 || variables.checks[18].check('update').allowed()
+      messageExpression: string(variables.messages[18])
+      reason: Forbidden
+    - expression: size(variables.added) <= 19 || variables.checks[19].check('update').allowed()
+      messageExpression: string(variables.messages[19])
+      reason: Forbidden
+    - expression: size(variables.added) <= 20 || variables.checks[20].check('update').allowed()
+      messageExpression: string(variables.messages[20])
+      reason: Forbidden
+    - expression: size(variables.added) <= 21 || variables.checks[21].check('update').allowed()
+      messageExpression: string(variables.messages[21])
+      reason: Forbidden
+    - expression: size(variables.added) <= 22 || variables.checks[22].check('update').allowed()
+      messageExpression: string(variables.messages[22])
+      reason: Forbidden
+    - expression: size(variables.added) <= 23 || variables.checks[23].check('update').allowed()
+      messageExpression: string(variables.messages[23])
+      reason: Forbidden
 ---
 # Source: fenceline/templates/policies/own-jobs.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
@@ -2616,6 +2842,18 @@ spec:
   validationActions:
     - Deny
 ---
+# Source: fenceline/templates/policies/guarded-objects.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: guarded-objects.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: guarded-objects.fenceline.dev
+  validationActions:
+    - Deny
+---
 # Source: fenceline/templates/policies/key-leases.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -2637,6 +2875,18 @@ metadata:
     app.kubernetes.io/name: fenceline
 spec:
   policyName: leases.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/object-lists.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: object-lists.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: object-lists.fenceline.dev
   validationActions:
     - Deny
 ---

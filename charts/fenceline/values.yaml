@@ -66,6 +66,10 @@ watchNamespaces: []
 # Namespaces whose Secrets the controller may read. List those with PostgreSQL boundaries.
 secretNamespaces: []
 
+# Kinds that Kubernetes boundaries may list, by namespace, such as `shop: [configmaps, deployments.apps]`. The
+# controller may read and label them.
+guardedKinds: {}
+
 database:
   # Secret with the URL of the central database, for a member of `fenceline_issuer`. Required by `tokens.store:
   # PostgreSQL` and the gateway.

@@ -1,11 +1,12 @@
 /** `spec.boundary` of a FencedResource: where tokens are compared. */
 import { z } from "zod";
 import { gatewaySpec } from "./boundaries/gateway.ts";
+import { kubernetesAdvanceRule, kubernetesSpec } from "./boundaries/kubernetes.ts";
 import { connectionTokensRule, postgresqlSpec } from "./boundaries/postgresql.ts";
 import { rules } from "./crd.ts";
 
 /** The types that enforce tokens. The compiler requires a section below and an entry in the registry for each. */
-export const boundaryTypes = ["PostgreSQL", "Gateway"] as const;
+export const boundaryTypes = ["PostgreSQL", "Gateway", "Kubernetes"] as const;
 export type BoundaryType = (typeof boundaryTypes)[number];
 
 /**
@@ -15,6 +16,7 @@ export type BoundaryType = (typeof boundaryTypes)[number];
 export const boundarySections = {
   postgresql: postgresqlSpec.optional(),
   gateway: gatewaySpec.optional(),
+  kubernetes: kubernetesSpec.optional(),
 } satisfies Record<Lowercase<BoundaryType>, z.ZodOptional>;
 
 export const boundarySpec = z
@@ -42,6 +44,7 @@ export const boundarySpec = z
         fieldPath: `.${type.toLowerCase()}`,
       })),
       connectionTokensRule,
+      kubernetesAdvanceRule,
     ),
   });
 

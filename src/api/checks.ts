@@ -142,6 +142,17 @@ export const checks = {
     title: "every pod that holds a resource can run its application",
     reads: "FencedResources and injected pods",
   },
+  FL023: {
+    group: "Installation",
+    title: "every guarded Kubernetes object is listed by its resource",
+    reads: "labels of the kinds in the chart value `guardedKinds`",
+  },
+  FL024: {
+    group: "Installation",
+    title: "the worker can send tokens to guarded Kubernetes objects, and cannot scale them",
+    reads: "SubjectAccessReviews for that service account",
+    when: "worker",
+  },
 } as const satisfies Record<`FL${string}`, CheckText>;
 
 export type CheckCode = keyof typeof checks;

@@ -1,7 +1,7 @@
 /** What a boundary type supplies to the rest of Fenceline. */
 import type { BoundarySpec } from "../api/boundary-spec.ts";
 import type { ResourceSpec } from "../core/resource.ts";
-import type { KubeClient } from "../kube/types.ts";
+import type { KubeClient, Transport } from "../kube/types.ts";
 import type { Database } from "../postgres/database.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Metrics } from "../runtime/metrics.ts";
@@ -18,6 +18,8 @@ export type BoundaryDriver = (resource: ResourceSpec, options: FindOptions) => P
 
 export interface DriverDeps {
   client: Pick<KubeClient, "get">;
+  /** Unset under `fenceline dev`, whose API server has no admission policies. */
+  transport?: Transport | undefined;
   /** Identity of this cluster. */
   issuer: string;
   /** Namespace of the controller's service account. */

@@ -4,11 +4,13 @@ import type { BoundaryType } from "../api/boundary-spec.ts";
 import type { Boundaries } from "./access.ts";
 import type { BoundaryDefinition, BoundaryDriver, DriverDeps, RunningDriver } from "./definition.ts";
 import { gatewayDefinition } from "./gateway/definition.ts";
+import { kubernetesDefinition } from "./kubernetes/definition.ts";
 import { postgresDefinition } from "./postgres/definition.ts";
 
 const definitions: Record<BoundaryType, BoundaryDefinition> = {
   PostgreSQL: postgresDefinition,
   Gateway: gatewayDefinition,
+  Kubernetes: kubernetesDefinition,
 };
 
 /** Returns undefined for `None` and for a type that this version does not support. */

@@ -23,6 +23,7 @@ export interface ClusterFlags {
 export interface ClusterConnection {
   client: KubeClient;
   transport: Transport;
+  source: KubeSource;
   /** From `-n`, then the kubeconfig context, then `default`. */
   namespace: string;
   /** Namespace to list, or undefined for all. `fenceline dev` has few objects, so it defaults to all. */
@@ -85,6 +86,7 @@ export const connect = (flags: ClusterFlags, deps: ClusterDeps, alternativeHint 
   return {
     client: makeKubeClient(transport),
     transport,
+    source,
     namespace,
     forward: async (target) =>
       (await import("../kube/port-forward.ts")).forwardPort(access, transport, target),

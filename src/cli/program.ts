@@ -5,6 +5,7 @@
 import { type Command, Option } from "commander";
 import { type CliDeps, devDefaults, type DevFlags } from "./deps.ts";
 import { CliError } from "./errors.ts";
+import { addObjects } from "./objects/command.ts";
 import { type DevFault, devFaults } from "../api/dev-faults.ts";
 import type { ClusterFlags } from "./cluster.ts";
 import type { DoctorFlags } from "./commands/doctor.ts";
@@ -29,6 +30,7 @@ export const addCommands = (program: Command, deps: CliDeps, ended: CliResult): 
   addExec(program, deps, ended);
   addResources(program, deps, ended);
   addGuard(program, deps, ended);
+  addObjects(program, deps);
   addEffects(program, deps);
   addTasks(program, deps);
   addTexts(program, deps);

@@ -53,7 +53,7 @@ export interface Access {
   credentials: Credentials;
 }
 
-const serviceAccountDirectory = "/var/run/secrets/kubernetes.io/serviceaccount";
+export const serviceAccountDirectory = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 const read = (path: string): string => withFileError(`kubeconfig ${path}`, () => readFileSync(path, "utf8"));
 
@@ -190,8 +190,11 @@ const proxyUrl = (proxy: string | undefined, what: string): string | undefined =
   );
 };
 
-const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): Access => {
-  const { env = {} } = source;
+/**
+ * Reads the selected context with its cluster and user entries, and the files that define them.
+ * @throws KubeError `bad_config`.
+ */
+export const selectContext = (source: Extract<KubeSource, { from: "file" }>) => {
   const paths = [source.path].flat();
   const configs = paths.map((path) => ({ path, ...parseYaml(path, read(path)) }));
   const all = `kubeconfig ${paths.join(":")}`;
@@ -219,7 +222,12 @@ const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): 
   const named = `, which context ${JSON.stringify(name)} names`;
   const { cluster, path } = find("clusters", context.cluster, named, clusterEntrySchema);
   const found = context.user ? find("users", context.user, named, userEntrySchema) : undefined;
+  return { all, name, context, cluster, path, found };
+};
 
+const fromFile = (source: Extract<KubeSource, { from: "file" }>, clock: Clock): Access => {
+  const { env = {} } = source;
+  const { all, name, context, cluster, path, found } = selectContext(source);
   const clusterField = `kubeconfig ${path}: clusters[${context.cluster}].cluster`;
   const userField = `kubeconfig ${found?.path ?? path}: users[${context.user ?? ""}].user`;
   const names: FieldNames = {

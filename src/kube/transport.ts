@@ -102,6 +102,7 @@ export const makeTransport = (options: TransportOptions): Transport & { close():
           "user-agent": userAgent,
           ...(request.body !== undefined && { "content-type": request.contentType ?? "application/json" }),
           ...credential.headers,
+          ...request.headers,
         },
         ...(request.body !== undefined && { body: request.body }),
       },

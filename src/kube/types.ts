@@ -122,6 +122,8 @@ export interface HttpRequest {
   path: string;
   body?: string | undefined;
   contentType?: string | undefined;
+  /** Additional headers, such as for impersonation. */
+  headers?: Record<string, string | string[]> | undefined;
   /** Used only for metrics. */
   verb: string;
   resource: string;

@@ -6,7 +6,9 @@ import { alertRules } from "./alerts.ts";
 import { dashboard } from "./dashboard.ts";
 import { customResourceDefinition, type JsonSchema } from "./definition.ts";
 import { definitions, notice, yaml } from "./manifests.ts";
+import { ownMarkPolicy } from "./object-policies.ts";
 import { policies } from "./policies.ts";
+import { manifest } from "./policy.ts";
 import { commentValues, valuesSchema, valuesTable } from "./values-docs.ts";
 import { injectionWebhook } from "./webhook.ts";
 
@@ -47,6 +49,21 @@ const webhookTemplate = (): string =>
     .replace("metadata:\n", `metadata:\n${certManagerAnnotation}`)
     .replace("failurePolicy: Fail", 'failurePolicy: {{ (.Values.webhook).failurePolicy | default "Fail" }}')
     .concat(servedNamespacesSelector);
+
+const guardedKindRules = `resourceRules:
+      {{- $all := list }}
+      {{- range .Values.guardedKinds }}{{ $all = concat $all . }}{{ end }}
+      {{- range uniq $all }}
+      - apiGroups: [{{ splitList "." . | rest | join "." | quote }}]
+        apiVersions: ["*"]
+        operations: [UPDATE]
+        resources: [{{ splitList "." . | first | quote }}]
+      {{- end }}`;
+
+const ownMarksTemplate = (): string => {
+  const policy = yaml(manifest(ownMarkPolicy(placeholders.systemNamespace, systemAccount)));
+  return `{{- if .Values.guardedKinds }}\n${policy.replace("resourceRules: []", () => guardedKindRules)}{{- end }}\n`;
+};
 
 const serviceAccountAnnotations = `  {{- with (.Values.serviceAccount).annotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -97,6 +114,7 @@ export const chartFiles = (): ChartFile[] => {
     ...policies({ ...placeholders, accounts: [systemAccount] }).map(
       ({ name, objects }): ChartFile => [`templates/policies/${name}.yaml`, yaml(objects)],
     ),
+    ["templates/objects/own-marks-policy.yaml", ownMarksTemplate()],
     ["templates/webhook.yaml", webhookTemplate()],
     ...["controller", "people"].flatMap(rbacTemplates),
     ["values.schema.json", `${JSON.stringify(valuesSchema(), null, 2)}\n`],

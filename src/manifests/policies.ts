@@ -17,6 +17,7 @@ import {
   version,
 } from "../api/names.ts";
 import { keyPolicies } from "./key-policies.ts";
+import { guardedObjectPolicy, objectListPolicy } from "./object-policies.ts";
 import { podPolicy, warningPolicies } from "./pod-policies.ts";
 import { both, cel, manifest, annotationValue, type Policy, same } from "./policy.ts";
 import { boundarySections } from "../api/boundary-spec.ts";
@@ -366,6 +367,8 @@ export const policies = (options: PolicyOptions): { name: string; objects: JsonS
     taskWarningPolicy(),
     ownObjectPolicy(ours),
     ownJobPolicy(ours),
+    guardedObjectPolicy(ours),
+    objectListPolicy(),
     podPolicy(options.agentRepository),
     ...warningPolicies(),
   ].map((policy) => ({ name: policy.name, objects: manifest(policy) }));

@@ -23,6 +23,8 @@ export interface Policy {
   matchConditions?: NamedBinding[];
   variables?: NamedBinding[];
   validations: Validation[];
+  /** Added to the request's audit event, unless the value is empty. */
+  auditAnnotations?: { key: string; valueExpression: string }[];
   /** Default: deny. `Warn` admits the request, even if an expression errors. */
   action?: "Warn";
 }
@@ -65,6 +67,7 @@ export const manifest = (policy: Policy): JsonSchema[] => {
         ...(policy.matchConditions === undefined ? {} : { matchConditions: policy.matchConditions }),
         ...(policy.variables === undefined ? {} : { variables: policy.variables }),
         validations: policy.validations,
+        ...(policy.auditAnnotations === undefined ? {} : { auditAnnotations: policy.auditAnnotations }),
       },
     },
     {

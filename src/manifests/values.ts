@@ -165,6 +165,12 @@ export const chartValues = z.strictObject({
   secretNamespaces: z
     .array(name.min(1))
     .describe("Namespaces whose Secrets the controller may read. List those with PostgreSQL boundaries."),
+  guardedKinds: z
+    .record(name.min(1), z.array(name.min(1)).min(1))
+    .optional()
+    .describe(
+      "Kinds that Kubernetes boundaries may list, by namespace, such as `shop: [configmaps, deployments.apps]`. The controller may read and label them.",
+    ),
   database: z.strictObject({
     existingSecret: name.describe(
       "Secret with the URL of the central database, for a member of `fenceline_issuer`. Required by `tokens.store: PostgreSQL` and the gateway.",

@@ -139,7 +139,13 @@ const makeParts = (
     leases: makeLeases(client),
     storeOf: stores.storeOf,
     boundaries: startBoundaries(
-      { ...base, issuer, namespace: config.namespace, database: stores.central },
+      {
+        ...base,
+        issuer,
+        namespace: config.namespace,
+        database: stores.central,
+        transport: local === undefined ? base.transport : undefined,
+      },
       local?.drivers,
     ),
   };

@@ -91,6 +91,10 @@ const values: Record<string, ValueCase> = {
   "image.digest": [digest, `image: ghcr.io/fenceline/fenceline@${digest}`],
   "image.pullPolicy": ["Always", "imagePullPolicy: Always"],
   imagePullSecrets: [[{ name: "pull" }], /imagePullSecrets:\s+- name: pull/],
+  guardedKinds: [
+    { SERVED: ["configmaps", "deployments.apps"] },
+    /\["apps"\]\s+resources: \["deployments"\]\s+verbs: \[get, patch\]/,
+  ],
   replicas: [3, "replicas: 3"],
   port: [10_250, /listen: { port: 10250 }[^]*containerPort: 10250/],
   hostNetwork: [true, "hostNetwork: true"],

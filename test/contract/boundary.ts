@@ -8,6 +8,8 @@ export interface BoundaryFixture {
   boundary: Boundary;
   /** Writes as a holder does. Returns whether the protected system stored the write. */
   write: (token: Token) => Promise<boolean>;
+  /** False if the protected system does not report rejections to Fenceline. */
+  countsRejections?: false;
 }
 
 /** A boundary whose storage can be restored from a backup. */
@@ -30,12 +32,15 @@ const open = async <Fixture extends BoundaryFixture>(create: () => Promise<Fixtu
 
 export const boundaryContract = (create: () => Promise<BoundaryFixture>): void => {
   test("rejects and counts the previous holder's write once the next token is granted", async () => {
-    const { boundary, write } = await open(create);
+    const { boundary, write, countsRejections = true } = await open(create);
     expect(await write(token(5))).toBe(true);
     expect(await boundary.advance(token(6), bob)).toEqual(ok);
     expect(await write(token(5))).toBe(false);
     expect(await write(token(6))).toBe(true);
-    expect(await boundary.marks()).toMatchObject({ granted: 6n, refused: { stale: 1n } });
+    expect(await boundary.marks()).toMatchObject({
+      granted: 6n,
+      refused: { stale: countsRejections ? 1n : 0n },
+    });
   });
 
   test("rejects a token that was never granted", async () => {

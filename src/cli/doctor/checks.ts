@@ -52,6 +52,7 @@ import {
   checkTasks,
   checkWaiters,
 } from "./resources.ts";
+import { checkGuardedObjects, checkObjectWorker } from "./objects.ts";
 import { checkTaskProgress } from "./tasks.ts";
 import {
   clusterPermissions,
@@ -230,6 +231,8 @@ const checkRunners: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promis
       await readPages(client, podKind, { namespace, labelSelector: `${injectLabel}=true` }),
     );
   },
+  FL023: checkGuardedObjects,
+  FL024: (cluster, { worker = "" }) => checkObjectWorker(cluster, worker),
 };
 
 export interface CheckReport {

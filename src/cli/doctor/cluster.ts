@@ -191,6 +191,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
   const reviewLimiter = makeLimiter(maxConcurrentReviews);
   return {
     client,
+    transport,
     namespace,
     now,
 
@@ -243,7 +244,8 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
 
     /** Checks a permission for a ServiceAccount, or for the current user if `account` is undefined. */
     async may(account: string | undefined, { resource: path, ...permission }: Permission): Promise<boolean> {
-      const [resource, subresource] = path.split("/");
+      // The key of a user extra is a subresource that contains a slash.
+      const [resource, subresource] = path.split(/\/(.*)/);
       const resourceAttributes = { ...permission, resource, subresource };
       const [from, name] = account?.split("/") ?? [];
       const groups = ["system:authenticated", "system:serviceaccounts", `system:serviceaccounts:${from}`];

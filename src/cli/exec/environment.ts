@@ -1,12 +1,13 @@
 /** Builds the command's environment. To add variables, list an {@link ExecFeature} here. */
 import { gatewayUrl } from "../gateway-url.ts";
+import { tokenKubeconfig } from "../objects/exec-feature.ts";
 import type { Contribute, ExecContext, ExecFeature } from "./feature.ts";
 
 const tokenVariables: ExecFeature =
   () =>
   ([{ token, resource }]) => ({ FENCELINE_TOKEN: token.toString(), FENCELINE_RESOURCE: resource });
 
-const features: readonly ExecFeature[] = [tokenVariables, gatewayUrl];
+const features: readonly ExecFeature[] = [tokenVariables, gatewayUrl, tokenKubeconfig];
 
 /** @throws CliError if a feature rejects its input. */
 export const prepareEnvironment = async (context: ExecContext): Promise<Contribute> => {

@@ -121,8 +121,8 @@ describe("rejected on create", () => {
     ],
     [
       "an unsupported boundary type",
-      { boundary: { type: "Kubernetes" } },
-      'spec.boundary.type: Unsupported value: "Kubernetes": supported values: "None", "PostgreSQL", "Gateway"',
+      { boundary: { type: "Redis" } },
+      'spec.boundary.type: Unsupported value: "Redis": supported values: "None", "PostgreSQL", "Gateway"',
     ],
     [
       "manage without adminSecretRef",

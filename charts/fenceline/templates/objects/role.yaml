@@ -1,0 +1,22 @@
+{{- range $namespace, $kinds := .Values.guardedKinds }}
+{{- if eq $namespace $.Release.Namespace }}
+{{- fail "guardedKinds cannot name Fenceline's own namespace: move the objects to another one" }}
+{{- end }}
+---
+# The policy own-marks limits patch to the guard labels.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: fenceline-objects
+  namespace: {{ quote $namespace }}
+  labels: {{- include "fenceline.labels" $ | nindent 4 }}
+rules:
+  {{- range $kinds }}
+  {{- if regexMatch `^jobs\.batch$|^events(\.events\.k8s\.io)?$|\.(coordination\.k8s\.io|fenceline\.dev)$` . }}
+  {{- fail (printf "guardedKinds.%s: %s cannot be guarded, because Fenceline writes them itself: remove the entry" $namespace .) }}
+  {{- end }}
+  - apiGroups: [{{ splitList "." . | rest | join "." | quote }}]
+    resources: [{{ splitList "." . | first | quote }}]
+    verbs: [get, patch]
+  {{- end }}
+{{- end }}

@@ -1,0 +1,291 @@
+/** Takeovers of the example's resource, with the controller process, `fenceline exec` and unmodified Helm and kubectl. */
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { readFile, writeFile } from "node:fs/promises";
+import path from "node:path";
+import { afterEach, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import type { CheckReport } from "../../../src/cli/doctor/checks.ts";
+import { configMapKind } from "../../../src/kube/kinds.ts";
+import type { Match } from "../../harness/fault-proxy/call.ts";
+import { ExecError } from "../../harness/local-cluster/exec.ts";
+import { heldBy, makeCaller } from "../../support/fenceline/caller.ts";
+import { killAll, startController, workerToken } from "../../support/fenceline/install.ts";
+import { waitForPermission } from "../policies/support.ts";
+import {
+  configMapRef,
+  example,
+  failureOf,
+  fencedObjects,
+  fencelineBin,
+  patiently,
+  startObjectLab,
+  withToken,
+} from "./support.ts";
+
+const world = await startObjectLab({ shop: ["configmaps", "deployments.apps"] });
+const { lab, proxy, admin, fenceline } = world;
+afterEach(() => proxy.heal());
+const kubectl = (words: string, ...more: string[]) =>
+  lab.kubectl(["-n", "shop", ...words.split(" "), ...more]);
+await kubectl("apply -f", example);
+const deployer = await world.accountKubeconfig("shop", "deployer");
+const bearer = await readFile(await workerToken(lab, "shop", "worker"), "utf8");
+const through = { server: proxy.url.origin, caFile: path.join(lab.folder, "proxy.crt") };
+await writeFile(through.caFile, proxy.ca);
+let controller = await startController(lab, { through });
+world.cleanup.defer(() => controller.kill());
+
+const connectCaller = () =>
+  world.cleanup.adopt(makeCaller({ ...controller, bearer }), (caller) => caller.close());
+const execArguments = () => [
+  ...["exec", "--resource", "shop/deploy", "--service-account", "deployer"],
+  ...["--server", controller.server, "--ca-file", controller.caFile, "--"],
+];
+const fenced = (command: readonly string[], kubeconfig = deployer) =>
+  fenceline([...execArguments(), ...command], kubeconfig);
+const upgrade = (writer: string) => [
+  world.helm,
+  "upgrade",
+  "--install",
+  "--force-conflicts",
+  "web",
+  path.join(import.meta.dirname, "chart"),
+  `--set=writer=${writer}`,
+];
+const patch = (writer: string) => [
+  lab.access.kubectl,
+  "patch",
+  "cm",
+  "web",
+  "-p",
+  JSON.stringify({ data: { writer } }),
+];
+const storedWriter = () => kubectl("get cm web -o jsonpath={.data.writer}");
+const deployment = async () => JSON.parse(await lab.get("/apis/apps/v1/namespaces/shop/deployments/web"));
+const statusOf = async (name: string) =>
+  JSON.parse(await lab.get(`/apis/fenceline.dev/v1alpha1/namespaces/shop/fencedresources/${name}`)).status;
+const markWrite: Match = { when: ({ headers }) => headers["content-type"] === "application/json-patch+json" };
+const holderWrite: Match = {
+  verb: "patch",
+  when: (call) => "impersonate-user" in call.headers && !call.path.includes("dryRun"),
+};
+
+/** Starts holder A and pauses its `exec`, which would otherwise stop the command. `run` lets the command proceed. */
+const startPaused = async (command: readonly string[]) => {
+  const script = 'echo started; read go; "$@" 2>&1; echo "exit $?"';
+  const child = spawn(
+    process.execPath,
+    [fencelineBin, ...execArguments(), "sh", "-c", script, "sh", ...command],
+    {
+      env: world.environment(deployer),
+    },
+  );
+  const exited = once(child, "exit");
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
+  onTestFinished(async () => {
+    child.kill("SIGCONT");
+    child.kill("SIGTERM");
+    await exited;
+  });
+  await expect.poll(() => output, patiently).toContain("started");
+  child.kill("SIGSTOP");
+  return {
+    /** Ends the lease without waiting for its expiry. */
+    revoke: () =>
+      fenceline([
+        "release",
+        "shop/deploy",
+        "--force",
+        "--reason=paused",
+        "--server",
+        controller.server,
+        "--ca-file",
+        controller.caFile,
+      ]),
+    async run() {
+      child.stdin.end("\n");
+      await expect.poll(() => output, patiently).toMatch(/^exit \d+$/m);
+      return output;
+    },
+  };
+};
+
+/** The first installation creates the objects. Restarting the controller saves waiting for its periodic probe. */
+beforeAll(async () => {
+  await vi.waitFor(
+    async () => expect(JSON.stringify(await statusOf("deploy"))).toContain("configmaps/web does not exist"),
+    patiently,
+  );
+  expect(await statusOf("deploy")).toMatchObject({ guarantee: "Advisory" });
+  await fenced(upgrade("first"));
+  await killAll(lab, [controller]);
+  controller = await startController(lab, { through });
+  await vi.waitFor(
+    async () => expect(await statusOf("deploy")).toMatchObject({ guarantee: "Fenced" }),
+    patiently,
+  );
+});
+
+test("rejects the helm upgrade of a paused holder after its successor has deployed", async () => {
+  const a = await startPaused(upgrade("a"));
+  await a.revoke();
+  await fenced(upgrade("b"));
+  expect(await a.run()).toMatch(/stale_fencing_token[^]*exit 1/);
+  expect(await storedWriter()).toBe("b");
+  expect((await deployment()).spec.template.spec.containers[0].image).toBe("web:b");
+}, 120_000);
+
+test("rejects a kubectl request that was delayed in flight, although the responses to the advance are lost", async () => {
+  const a = await startPaused(patch("a"));
+  const held = proxy.hold(holderWrite, { times: 1 });
+  const running = a.run();
+  await held.arrived();
+  await a.revoke();
+  const lost = proxy.loseAnswer(markWrite, { times: 2 });
+  await fenced(patch("b-delayed"));
+  held.heal();
+  expect(await running).toMatch(/stale_fencing_token[^]*exit 1/);
+  expect(lost.hits).toBe(2);
+  expect(await storedWriter()).toBe("b-delayed");
+}, 120_000);
+
+test("rejects the retry of a write whose response was lost, after a coordinator restart during the grant", async () => {
+  const annotate = [lab.access.kubectl, "annotate", "--overwrite", "deployment", "web", "step=1"];
+  const a = await startPaused(["sh", "-c", '"$@" || "$@"', "sh", ...annotate]);
+  proxy.loseAnswer(holderWrite, { times: 1 });
+  const response = proxy.hold(holderWrite, { at: "answer", times: 1 });
+  const running = a.run();
+  await response.arrived();
+  await a.revoke();
+
+  // The ConfigMap has the new mark and the Deployment has the old one when the coordinator dies.
+  const secondMark = { ...markWrite, resource: "deployments" };
+  const advance = proxy.hold(secondMark);
+  const dropped = proxy.drop(secondMark);
+  const request = { attempt: randomUUID(), waitMs: 30_000 };
+  const interrupted = Promise.allSettled([connectCaller().acquire("shop/deploy", request)]);
+  await advance.arrived();
+  await killAll(lab, [controller]);
+  expect(await interrupted).toMatchObject([{ status: "rejected" }]);
+  advance.heal();
+  dropped.heal();
+  controller = await startController(lab, { through });
+  const caller = connectCaller();
+  const b = await vi.waitFor(async () => {
+    const granted = await caller.acquire("shop/deploy", request);
+    expect(granted.body).toMatchObject({ advanced: true });
+    return heldBy(granted);
+  }, patiently);
+  await kubectl(
+    "annotate --overwrite deployment web step=2 --as=system:serviceaccount:shop:deployer",
+    `--as-user-extra=fenceline.dev/token=shop/deploy:${b.token}`,
+  );
+  response.heal();
+  expect(await running).toMatch(/stale_fencing_token[^]*exit 1/);
+  expect((await deployment()).metadata.annotations.step).toBe("2");
+  await caller.release("shop/deploy", b);
+}, 120_000);
+
+test("in 200 races between a writing holder and the next grant, no stale write is stored", async () => {
+  const ref = { namespace: "shop", name: "race" };
+  await kubectl("create cm race");
+  await lab.apply(fencedObjects("shop", "race", [configMapRef("race")]));
+  await expect.poll(() => statusOf("race"), patiently).toMatchObject({ guarantee: "Fenced" });
+  const caller = connectCaller();
+  const acquire = async () => heldBy(await caller.acquire("shop/race", { waitMs: 30_000 }));
+  /** Each stored version must carry the mark of the token that wrote it. */
+  const write = async (token: string): Promise<boolean> => {
+    const data = { writer: token, id: randomUUID() };
+    const result = await withToken(admin, "shop/race", BigInt(token)).patch(configMapKind, ref, { data });
+    const [actual, expected] =
+      result.outcome === "ok"
+        ? [result.object.metadata.labels?.["fenceline.dev/mark"], `v1.${token}.`]
+        : [result.message, "stale_fencing_token"];
+    expect(actual).toContain(expected);
+    return result.outcome === "ok";
+  };
+  const writeUntilRejected = async (token: string) => {
+    while (await write(token));
+  };
+  let a = await acquire();
+  for (let round = 0; round < 200; round += 1) {
+    await caller.release("shop/race", a);
+    const stale = writeUntilRejected(a.token);
+    const b = await acquire();
+    expect(await Promise.all([write(b.token), write(a.token)])).toEqual([true, false]);
+    await stale;
+    expect(JSON.parse(await lab.get("/api/v1/namespaces/shop/configmaps/race")).data.writer).toBe(b.token);
+    a = b;
+  }
+}, 300_000);
+
+test("rollouts, rollbacks and autoscaling keep working, and a grant restarts no pods", async () => {
+  const pods = () => kubectl("get pods -o jsonpath={.items[*].spec.containers[0].image}");
+  for (const writer of ["one", "two"]) {
+    await fenced(upgrade(writer));
+    await expect.poll(pods, patiently).toBe(`web:${writer}`);
+  }
+  await fenced([lab.access.kubectl, "rollout", "undo", "deployment/web"]);
+  await kubectl("autoscale deployment web --min=2 --max=3");
+  await expect.poll(pods, patiently).toBe("web:one web:one");
+  await expect.poll(deployment, patiently).toMatchObject({ status: { updatedReplicas: 2 } });
+  const { generation } = (await deployment()).metadata;
+  await fenced(["true"]);
+  expect((await deployment()).metadata.generation).toBe(generation);
+}, 180_000);
+
+test("exec keeps the groups of a certificate user, and removes the private kubeconfig afterwards", async () => {
+  const script = '"$@" -n shop >&2 && find "$KUBECONFIG" -perm 600';
+  const file = (await fenced(["sh", "-c", script, "sh", ...patch("admin")], lab.kubeconfig)).trim();
+  expect(await storedWriter()).toBe("admin");
+  expect(file).toContain("fenceline-kubeconfig-");
+  expect(existsSync(path.dirname(file))).toBe(false);
+});
+
+test("exec and doctor name missing permissions, and doctor finds scale permissions and unlisted objects", async () => {
+  const diagnose = async (account: string) => {
+    const report = await fenceline(["doctor", "-o", "json", "--as", `shop/${account}`]).catch(
+      (error: unknown) => {
+        if (error instanceof ExecError) return error.stdout;
+        throw error;
+      },
+    );
+    const { checks }: { checks: CheckReport[] } = JSON.parse(report);
+    return checks.filter(({ code }) => ["FL005", "FL023", "FL024"].includes(code));
+  };
+  expect((await diagnose("deployer")).map(({ result }) => result)).toEqual(["ok", "ok", "ok"]);
+
+  await kubectl("create cm old");
+  await lab.apply(fencedObjects("shop", "old", [configMapRef("old")]));
+  await expect.poll(() => statusOf("old"), patiently).toMatchObject({ guarantee: "Fenced" });
+  await kubectl("delete fr old");
+  await kubectl("create role extra --verb=create,patch --resource=deployments/scale,serviceaccounts/token");
+  await kubectl("create rolebinding extra --role=extra --serviceaccount=shop:worker");
+  await waitForPermission(
+    lab,
+    ["--as=system:serviceaccount:shop:worker"],
+    "patch",
+    "deployments",
+    "--subresource=scale",
+    "-n",
+    "shop",
+  );
+  expect(
+    (await diagnose("worker")).flatMap(({ findings }) => findings.map(({ message }) => message)),
+  ).toEqual(
+    [
+      "configmaps/old is still guarded",
+      "may scale deployments.apps/web",
+      "may not impersonate itself",
+      "may not set the user extra",
+    ].map((text) => expect.stringContaining(text)),
+  );
+  const failure = await failureOf(
+    fenced(["echo", "command ran"], await world.accountKubeconfig("shop", "worker")),
+  );
+  expect(failure).toContain("system:serviceaccount:shop:worker cannot send a fencing token");
+  expect(failure).not.toContain("command ran");
+}, 120_000);
