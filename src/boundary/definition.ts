@@ -46,4 +46,6 @@ export interface BoundaryDefinition {
   installHint: string;
   /** The command that `doctor` suggests for a missing guard; undefined if the controller installs the guard. */
   installCommand(resource: string, spec: BoundarySpec): string | undefined;
+  /** The command that `doctor` suggests for a bypass. Default: `fenceline describe`. */
+  verifyCommand?: (resource: string) => string;
 }

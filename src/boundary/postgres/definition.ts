@@ -6,6 +6,7 @@ import { makePostgresDriver } from "./driver.ts";
 export const postgresDefinition: BoundaryDefinition = {
   start: makePostgresDriver,
   metricLabel: "PostgreSQL",
+  verifyCommand: (resource) => `fenceline guard verify --resource ${resource}`,
   installHint: "run fenceline guard install, or set manage: true",
   installCommand(resource, { advance, postgresql }) {
     if (postgresql === undefined || postgresql.manage) return undefined;

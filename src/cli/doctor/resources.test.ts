@@ -92,8 +92,14 @@ it("accepts a resource without a boundary but warns about an open boundary", () 
   const guarded = (reason: string, message: string) =>
     resource({ conditions: [ready, condition("BoundaryGuarded", "False", reason, message)] });
   expect(checkBoundaries([guarded("NoBoundary", "name one")])).toEqual([]);
-  expect(findings(checkBoundaries([guarded("BoundaryOpen", "[FL018] no trigger")]))).toEqual([
-    "warning: shop/orders: no trigger > fenceline guard verify --resource shop/orders",
+  const open = (["PostgreSQL", "Kubernetes"] as const).map((type) => {
+    const object = guarded("BoundaryOpen", "[FL018] no guard");
+    object.spec.boundary.type = type;
+    return object;
+  });
+  expect(findings(checkBoundaries(open))).toEqual([
+    "warning: shop/orders: no guard > fenceline guard verify --resource shop/orders",
+    "warning: shop/orders: no guard > fenceline describe shop/orders",
   ]);
 });
 

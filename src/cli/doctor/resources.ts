@@ -82,7 +82,7 @@ export const checkBoundaries = (resources: readonly FencedResource[]): CheckFind
       ? [
           warning(
             `${key}: ${splitCode(guarded.message).message}`,
-            `fenceline guard verify --resource ${key}`,
+            findDefinition(resource.spec.boundary.type)?.verifyCommand?.(key) ?? `fenceline describe ${key}`,
             key,
           ),
         ]

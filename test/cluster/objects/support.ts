@@ -20,7 +20,7 @@ import { connect } from "../machinery/connect.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
 export const fencelineBin = path.join(root, "bin/fenceline.js");
-export const example = path.join(root, "deploy/examples/guarded-objects.yaml");
+export const example = path.join(root, "deploy/examples/kubernetes/guarded-objects.yaml");
 export const patiently = { timeout: 50_000, interval: 100 };
 
 /** Everything that a failed command printed, or "succeeded". */

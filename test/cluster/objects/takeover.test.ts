@@ -10,6 +10,7 @@ import type { CheckReport } from "../../../src/cli/doctor/checks.ts";
 import { configMapKind } from "../../../src/kube/kinds.ts";
 import type { Match } from "../../harness/fault-proxy/call.ts";
 import { ExecError } from "../../harness/local-cluster/exec.ts";
+import { until } from "../../harness/local-cluster/process.ts";
 import { heldBy, makeCaller } from "../../support/fenceline/caller.ts";
 import { killAll, startController, workerToken } from "../../support/fenceline/install.ts";
 import { waitForPermission } from "../policies/support.ts";
@@ -39,9 +40,13 @@ world.cleanup.defer(() => controller.kill());
 
 const connectCaller = () =>
   world.cleanup.adopt(makeCaller({ ...controller, bearer }), (caller) => caller.close());
+const serverFlags = () => ["--server", controller.server, "--ca-file", controller.caFile];
 const execArguments = () => [
-  ...["exec", "--resource", "shop/deploy", "--service-account", "deployer"],
-  ...["--server", controller.server, "--ca-file", controller.caFile, "--"],
+  "exec",
+  "--resource=shop/deploy",
+  "--service-account=deployer",
+  ...serverFlags(),
+  "--",
 ];
 const fenced = (command: readonly string[], kubeconfig = deployer) =>
   fenceline([...execArguments(), ...command], kubeconfig);
@@ -94,17 +99,7 @@ const startPaused = async (command: readonly string[]) => {
   child.kill("SIGSTOP");
   return {
     /** Ends the lease without waiting for its expiry. */
-    revoke: () =>
-      fenceline([
-        "release",
-        "shop/deploy",
-        "--force",
-        "--reason=paused",
-        "--server",
-        controller.server,
-        "--ca-file",
-        controller.caFile,
-      ]),
+    revoke: () => fenceline(["release", "shop/deploy", "--force", "--reason=paused", ...serverFlags()]),
     async run() {
       child.stdin.end("\n");
       await expect.poll(() => output, patiently).toMatch(/^exit \d+$/m);
@@ -115,18 +110,16 @@ const startPaused = async (command: readonly string[]) => {
 
 /** The first installation creates the objects. Restarting the controller saves waiting for its periodic probe. */
 beforeAll(async () => {
-  await vi.waitFor(
-    async () => expect(JSON.stringify(await statusOf("deploy"))).toContain("configmaps/web does not exist"),
-    patiently,
-  );
-  expect(await statusOf("deploy")).toMatchObject({ guarantee: "Advisory" });
+  await until("Advisory for the missing objects", 60_000, async () => {
+    const status = await statusOf("deploy");
+    return (
+      status?.guarantee === "Advisory" && JSON.stringify(status).includes("configmaps/web does not exist")
+    );
+  });
   await fenced(upgrade("first"));
   await killAll(lab, [controller]);
   controller = await startController(lab, { through });
-  await vi.waitFor(
-    async () => expect(await statusOf("deploy")).toMatchObject({ guarantee: "Fenced" }),
-    patiently,
-  );
+  await until("Fenced", 60_000, async () => (await statusOf("deploy")).guarantee === "Fenced");
 });
 
 test("rejects the helm upgrade of a paused holder after its successor has deployed", async () => {
@@ -138,14 +131,15 @@ test("rejects the helm upgrade of a paused holder after its successor has deploy
   expect((await deployment()).spec.template.spec.containers[0].image).toBe("web:b");
 }, 120_000);
 
-test("rejects a kubectl request that was delayed in flight, although the responses to the advance are lost", async () => {
-  const a = await startPaused(patch("a"));
+test("rejects a helm upgrade that was delayed in flight, although the responses to the advance are lost", async () => {
+  const a = await startPaused(upgrade("a"));
   const held = proxy.hold(holderWrite, { times: 1 });
   const running = a.run();
   await held.arrived();
   await a.revoke();
   const lost = proxy.loseAnswer(markWrite, { times: 2 });
-  await fenced(patch("b-delayed"));
+  // The rollback clears the pending revision that A left.
+  await fenced(["sh", "-c", '"$1" rollback web --force-conflicts && "$@"', "sh", ...upgrade("b-delayed")]);
   held.heal();
   expect(await running).toMatch(/stale_fencing_token[^]*exit 1/);
   expect(lost.hits).toBe(2);
@@ -243,6 +237,19 @@ test("exec keeps the groups of a certificate user, and removes the private kubec
   expect(await storedWriter()).toBe("admin");
   expect(file).toContain("fenceline-kubeconfig-");
   expect(existsSync(path.dirname(file))).toBe(false);
+});
+
+test("exec keeps a credential plugin that the kubeconfig names by a relative path", async () => {
+  const apiVersion = "client.authentication.k8s.io/v1";
+  const token = await lab.token({ namespace: "shop", sa: "deployer" });
+  const credential = JSON.stringify({ apiVersion, kind: "ExecCredential", status: { token } });
+  await writeFile(path.join(lab.folder, "plugin"), `#!/bin/sh\necho '${credential}'\n`, { mode: 0o700 });
+  const config = JSON.parse(await readFile(deployer, "utf8"));
+  config.users[0].user = { exec: { apiVersion, command: "./plugin", interactiveMode: "Never" } };
+  const kubeconfig = path.join(lab.folder, "plugin.kubeconfig");
+  await writeFile(kubeconfig, JSON.stringify(config));
+  await fenced(patch("plugin"), kubeconfig);
+  expect(await storedWriter()).toBe("plugin");
 });
 
 test("exec and doctor name missing permissions, and doctor finds scale permissions and unlisted objects", async () => {
