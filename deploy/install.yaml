@@ -761,6 +761,30 @@ spec:
                   description: Last observed state of the boundary.
                   type: object
                   properties:
+                    roles:
+                      description: The database roles that the guarantee covers, as of the last probe. Omitted if every role needs a token.
+                      type: object
+                      properties:
+                        fenced:
+                          maxItems: 256
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 63
+                          description: "Login roles that need a token: up to 256."
+                        exempt:
+                          maxItems: 256
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 63
+                          description: "Login roles that need no token, whether or not they have write privileges: up to 256."
+                        truncated:
+                          description: "true if a list is incomplete: see fenceline guard verify."
+                          type: boolean
+                      required:
+                        - fenced
+                        - exempt
                     grantedMark:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$

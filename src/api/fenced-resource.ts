@@ -20,6 +20,10 @@ import { guarantees } from "../core/resource.ts";
 import { conditionTypes, reconciliationCondition } from "./names.ts";
 import { maxDisplayTextLength } from "./text.ts";
 
+export const maxStatusRoles = 256;
+const roleList = (what: string) =>
+  z.array(z.string().max(63)).max(maxStatusRoles).describe(`${what}: up to ${maxStatusRoles}.`);
+
 const leaseSpec = z
   .object({
     durationSeconds: int32(3, 3600)
@@ -232,6 +236,19 @@ const status = z
       .describe("Informational copies of values in the Lease and the token sequence."),
     boundary: z
       .object({
+        roles: z
+          .object({
+            fenced: roleList("Login roles that need a token"),
+            exempt: roleList("Login roles that need no token, whether or not they have write privileges"),
+            truncated: z
+              .boolean()
+              .optional()
+              .describe("true if a list is incomplete: see fenceline guard verify."),
+          })
+          .optional()
+          .describe(
+            "The database roles that the guarantee covers, as of the last probe. Omitted if every role needs a token.",
+          ),
         grantedMark: tokenField("The boundary's high-water mark: a decimal string.").optional(),
         verifiedTime: timeField(
           "When a probe last verified that the boundary rejects a stale token: RFC 3339.",

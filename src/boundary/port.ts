@@ -42,15 +42,21 @@ export type Marks =
   | { outcome: "forbidden"; command: string }
   | { outcome: "unknown"; message: string };
 
+/** The login roles that need a token, and those that write without one. */
+export interface RoleScope {
+  fenced: string[];
+  exempt: string[];
+}
+
 /**
  * The result of probing the guard.
  *
  * - `proven`: it rejected a stale token and a missing token, and has no known bypass.
- * - `open`: `message` describes a bypass and how to close it.
+ * - `open`: `message` describes a bypass and how to close it. The spec requests an `intended` one, so it is not repaired.
  */
 export type Verification =
-  | { outcome: "proven" /** Set if weaker than `Fenced`. */; guarantee?: "Idempotent" }
-  | { outcome: "open"; message: string }
+  | { outcome: "proven" /** Set if weaker than `Fenced`. */; guarantee?: "Idempotent"; scope?: RoleScope }
+  | { outcome: "open"; message: string; intended?: true; scope?: RoleScope }
   | { outcome: "unknown"; message: string };
 
 export type InstallResult = { outcome: "ok" } | { outcome: "failed"; message: string };

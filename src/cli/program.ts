@@ -14,6 +14,7 @@ import { declareExec, type ExecFlags } from "./exec/flags.ts";
 import type { GetFlags } from "./commands/get.ts";
 import type { HistoryFlags } from "./commands/history.ts";
 import type { GuardFlags } from "./commands/guard-flags.ts";
+import { declareAudit, policyOptions } from "./commands/guard-policy-flags.ts";
 import type { ReleaseFlags } from "./commands/release.ts";
 import type { DecisionFlags, TaskFlags } from "./commands/tasks.ts";
 
@@ -220,13 +221,13 @@ const addGuard = (program: Command, deps: CliDeps, ended: CliResult): void => {
   const guard = program
     .command("guard")
     .description("manage the PostgreSQL guard, which rejects writes without a valid fencing token");
-  guardOptions(guard.command("plan"), "print the installation SQL without running it").action(
+  guardOptions(policyOptions(guard.command("plan")), "print the installation SQL without running it").action(
     async (flags: GuardFlags) => {
       (await import("./commands/guard.ts")).plan(flags, deps);
     },
   );
   guardOptions(
-    guard.command("install"),
+    policyOptions(guard.command("install")),
     "install, upgrade or repair the guard; without --table, the schema and all existing guards",
   ).action(async (flags: GuardFlags) => (await import("./commands/guard.ts")).install(flags, deps));
   guardOptions(
@@ -237,6 +238,7 @@ const addGuard = (program: Command, deps: CliDeps, ended: CliResult): void => {
     .action(async (flags: GuardFlags) => {
       ended.code = await (await import("./commands/guard.ts")).verify(flags, deps);
     });
+  declareAudit(databaseOptions(guard.command("audit")), deps);
   guardOptions(guard.command("remove"), "remove the guard from tables or from the whole database")
     .option("--all", "drop the schema and its high-water marks; stale tokens are accepted again")
     .action(async (flags: GuardFlags) => (await import("./commands/guard.ts")).remove(flags, deps));

@@ -92,7 +92,7 @@ export const migrations: readonly Migration[] = [
       statement(5, "advance", "reopen", "take_over", "configure", "add_resource"),
       statement(5, "is_migrator"),
       statement(5, "database_id", "fences_role", "exempt", "writers", "configure_policy"),
-      statement(5, "auditing", "audit_counter", "audit_write", "audit_report", "audit_reset"),
+      statement(5, "auditing", "audit_counter", "audit_write", "audit_report", "audit_reset", "enforce"),
       statement(5, "startup_tokens", "connection_entries", "enter_connection", "admit"),
       statement(5, "refuse", "enter", "enter_slowly", "enter_audited"),
       statement(5, "judge", "judge_row", "judge_write", "judge_slowly"),

@@ -20,6 +20,7 @@ import {
   openEffects,
   taskActivity,
 } from "../../postgres/statements/open-effects.ts";
+import { enforce } from "../../postgres/statements/policy.ts";
 import { reopen } from "../../postgres/statements/reopen.ts";
 import { inPsql, type Statement } from "../../postgres/sql.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -235,7 +236,12 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
     checkpointMs: async (signal) =>
       (await queryOptional(lastCheckpoint(resource), { signal }))?.ago ?? undefined,
 
-    verify: (signal) => verifyGuard(database, resource, wanted, signal),
+    async verify(signal) {
+      // Only an explicit Enforce ends a manually configured audit. If this fails, verification reports the difference.
+      if (wanted.enforcement === "Enforce")
+        await queryOptional(enforce(resource), { lockMs: graceMs, signal });
+      return verifyGuard(database, resource, wanted, signal);
+    },
     ...(install !== undefined && { install }),
   };
 };

@@ -2,6 +2,7 @@ import { shellWord } from "../../postgres/sql.ts";
 import { tableText } from "../../postgres/statements/guard.ts";
 import type { BoundaryDefinition } from "../definition.ts";
 import { makePostgresDriver } from "./driver.ts";
+import { policyFlags } from "./policy.ts";
 
 export const postgresDefinition: BoundaryDefinition = {
   start: makePostgresDriver,
@@ -11,6 +12,6 @@ export const postgresDefinition: BoundaryDefinition = {
   installCommand(resource, { advance, postgresql }) {
     if (postgresql === undefined || postgresql.manage) return undefined;
     const tables = postgresql.tables.map((table) => `--table ${shellWord(tableText(table))}`);
-    return `fenceline guard install --resource ${resource} ${tables.join(" ")} --mode ${postgresql.mode} --advance ${advance}`;
+    return `fenceline guard install --resource ${resource} ${[...tables, ...policyFlags(postgresql)].join(" ")} --mode ${postgresql.mode} --advance ${advance}`;
   },
 };

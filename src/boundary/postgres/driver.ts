@@ -91,8 +91,8 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
       return { kind: "unready", reason: "SecretInvalid", message };
     }
     const { database, user, waiting } = opened.connection;
-    const { adminSecretRef: admin, mode, tables } = spec;
-    const wanted = { mode, advance, tables };
+    const { adminSecretRef: admin, mode, tables, connectionTokens, roles, enforcement } = spec;
+    const wanted = { mode, advance, tables, connectionTokens, roles, enforcement };
     const boundary = makePostgresBoundary({
       database,
       waiting,

@@ -27,10 +27,12 @@ import {
 } from "../../postgres/statements/guard.ts";
 import { setting } from "../../postgres/statements/mark.ts";
 import type { Statement } from "../../postgres/sql.ts";
+import type { GuardPolicy, GuardPolicyChange } from "../../postgres/statements/policy.ts";
 import type { InstallResult } from "../port.ts";
+import { applyPolicy, completePolicy } from "./policy.ts";
 
 /** The desired guard configuration. */
-export interface DesiredGuard {
+export interface DesiredGuard extends GuardPolicyChange {
   mode: "Hold" | "Once";
   advance: "OnGrant" | "OnFirstWrite";
   tables: readonly TableName[];
@@ -115,7 +117,7 @@ const applySettings = async (transaction: GuardTransaction, resource: string, ch
   const { mode = stored.mode, advance = stored.advance } = change;
   if (mode !== stored.mode || advance !== stored.advance)
     await transaction.take({ ...guardLock, text: configure(resource, mode, advance).text });
-  return { mode, advance };
+  return { mode, advance, ...(await applyPolicy(transaction, resource, { ...change, mode, advance })) };
 };
 
 /**
@@ -128,7 +130,7 @@ export const guardTables = (
   resource: string,
   change: GuardChange,
   options: GuardChangeOptions = {},
-): Promise<z.infer<typeof storedSettings>> =>
+): Promise<z.infer<typeof storedSettings> & GuardPolicy> =>
   transact(database, options, async (transaction) => {
     const version = await readSchemaVersion(transaction);
     for (const table of change.tables) await runOnTable(transaction, table, registerTable(table, resource));
@@ -187,7 +189,7 @@ export const installGuard = async (
     await migrate(database);
     operation = `guarding the tables of ${resource}`;
     await checkTables(database, wanted.tables);
-    await guardTables(database, resource, wanted, { signal });
+    await guardTables(database, resource, { ...wanted, ...completePolicy(wanted) }, { signal });
     operation = `granting role fenceline_issuer to ${issuer}`;
     const [found] = await database.run(isIssuer(issuer), { signal });
     if (found?.issuer !== true) await database.run(grantIssuer(issuer), { signal });

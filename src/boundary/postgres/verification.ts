@@ -7,6 +7,7 @@ import { probe, type Probed, type TableName } from "../../postgres/statements/gu
 import { mark, setting } from "../../postgres/statements/mark.ts";
 import { sql } from "../../postgres/sql.ts";
 import type { DesiredGuard } from "./install.ts";
+import { inspectPolicy, policyFlags, type PolicyState } from "./policy.ts";
 import type { Verification } from "../port.ts";
 
 /** Lock timeout for a probe that is queued behind an advance. */
@@ -24,12 +25,11 @@ export const suggestRepair = (
     : sql`select fenceline.guard(${relation}, ${resource})`;
 
 /** A guard's configuration and bypasses. */
-interface GuardState {
+interface GuardState extends PolicyState {
   mode: string;
   advance: string;
   granted: string;
   issuer: string | null;
-  bypasses: readonly Bypass[];
 }
 
 export interface Examination extends GuardState {
@@ -37,7 +37,11 @@ export interface Examination extends GuardState {
   probed: readonly (Probed & { proven: boolean })[];
 }
 
-/** Does not call any guard function. Returns undefined for an unknown resource. */
+/** A modified function cannot be trusted, and one without its privileges would fail. */
+const isDamaged = (bypasses: readonly Bypass[]): boolean =>
+  bypasses.some(({ kind }) => kind === "function" || kind === "rights");
+
+/** Calls no function of a damaged guard. Returns undefined for an unknown resource. */
 const readGuardState = async (
   database: Pick<Database, "run">,
   resource: string,
@@ -45,7 +49,11 @@ const readGuardState = async (
   signal?: AbortSignal,
 ): Promise<GuardState | undefined> => {
   const [set] = await database.run(setting(resource), { signal });
-  return set && { ...set, bypasses: await findBypasses(database, resource, tables) };
+  if (set === undefined) return undefined;
+  const bypasses = await findBypasses(database, resource, tables);
+  if (isDamaged(bypasses)) return { ...set, bypasses };
+  const state = await inspectPolicy(database, resource);
+  return { ...set, ...state, bypasses: [...bypasses, ...state.bypasses] };
 };
 
 /**
@@ -99,18 +107,54 @@ export const examine = async (
   tables: readonly TableName[],
 ): Promise<Examination | undefined> => {
   const seen = await readGuardState(database, resource, tables);
-  // Skip the probe: a modified function cannot be trusted, and one without its privileges would fail.
-  if (seen === undefined || seen.bypasses.some(({ kind }) => kind === "function" || kind === "rights"))
-    return seen && { ...seen, probed: [] };
+  if (seen === undefined || isDamaged(seen.bypasses)) return seen && { ...seen, probed: [] };
   const { closed, probed } = await probeTables(database, resource, seen.granted);
   const bypasses = closed ? [...seen.bypasses, closedWarning(resource, seen.issuer)] : seen.bypasses;
   return { ...seen, bypasses, probed };
 };
 
-const open = (what: string, closeWith: string, others = 0): Verification => ({
+const open = (what: string, closeWith: string, others = 0): Extract<Verification, { outcome: "open" }> => ({
   outcome: "open",
   message: `${what}: ${closeWith.replace(/^-- /, "")}${others > 0 ? ` (and ${others} more: see fenceline guard verify)` : ""}`,
 });
+
+const evaluateGuard = async (
+  database: Pick<Database, "run">,
+  resource: string,
+  wanted: DesiredGuard,
+  seen: GuardState,
+  signal?: AbortSignal,
+): Promise<Verification> => {
+  const { bypasses, mode, advance, granted } = seen;
+  if (mode !== wanted.mode || advance !== wanted.advance)
+    return open(
+      `the guard is configured as ${mode}, ${advance}`,
+      `select fenceline.configure('${resource}', '${wanted.mode}', '${wanted.advance}')`,
+    );
+  const flags = seen.policy === undefined ? [] : policyFlags(wanted, seen.policy);
+  if (flags.length > 0)
+    return open(
+      "the guard's settings differ from the spec",
+      `correct the spec, or run fenceline guard install --resource ${resource} ${flags.join(" ")}`,
+    );
+  const [first, ...others] = bypasses.filter(({ state }) => state === "open");
+  if (first !== undefined) {
+    const afterwards = first.consequence === undefined ? "" : ` (afterwards, ${first.consequence})`;
+    return {
+      ...open(first.door, first.closeWith + afterwards, others.length),
+      ...(first.kind === "audit" && { intended: true }),
+    };
+  }
+  // Probe last, so that bypasses are reported even while a table is locked.
+  const { closed, probed } = await probeTables(database, resource, granted, signal);
+  if (closed) return { outcome: "unknown", message: "the boundary is closed and about to be reopened" };
+  const weak = probed.find(({ proven }) => !proven);
+  if (weak === undefined) return { outcome: "proven" };
+  return open(
+    `${weak.relation} failed the probe with SQLSTATEs ${weak.missing}, ${weak.stale} and ${weak.current}`,
+    suggestRepair(weak, resource, bypasses),
+  );
+};
 
 export const verifyGuard = async (
   database: Pick<Database, "run">,
@@ -121,26 +165,8 @@ export const verifyGuard = async (
   try {
     const seen = await readGuardState(database, resource, wanted.tables, signal);
     if (seen === undefined) return open("the guard is not installed", "run fenceline guard install");
-    const { bypasses, mode, advance, granted } = seen;
-    if (mode !== wanted.mode || advance !== wanted.advance)
-      return open(
-        `the guard is configured as ${mode}, ${advance}`,
-        `select fenceline.configure('${resource}', '${wanted.mode}', '${wanted.advance}')`,
-      );
-    const [first, ...others] = bypasses.filter(({ state }) => state === "open");
-    if (first !== undefined) {
-      const afterwards = first.consequence === undefined ? "" : ` (afterwards, ${first.consequence})`;
-      return open(first.door, first.closeWith + afterwards, others.length);
-    }
-    // Probe last, so that bypasses are reported even while a table is locked.
-    const { closed, probed } = await probeTables(database, resource, granted, signal);
-    if (closed) return { outcome: "unknown", message: "the boundary is closed and about to be reopened" };
-    const weak = probed.find(({ proven }) => !proven);
-    if (weak === undefined) return { outcome: "proven" };
-    return open(
-      `${weak.relation} failed the probe with SQLSTATEs ${weak.missing}, ${weak.stale} and ${weak.current}`,
-      suggestRepair(weak, resource, bypasses),
-    );
+    const result = await evaluateGuard(database, resource, wanted, seen, signal);
+    return { ...result, ...(seen.scope !== undefined && { scope: seen.scope }) };
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
     return { outcome: "unknown", message: error.message };

@@ -14,6 +14,7 @@ const facts = (one: ResourceView, now: WallTime): [string, string][] => {
   const { resource, state, lease } = one;
   const { spec, status } = resource;
   const every = spec.lease.renewIntervalSeconds ?? Math.floor(spec.lease.durationSeconds / 3);
+  const roles = status?.boundary?.roles;
   const forced = lease?.metadata.annotations?.[leaseAnnotations.forced];
   return [
     ["Resource", state.resource],
@@ -31,6 +32,12 @@ const facts = (one: ResourceView, now: WallTime): [string, string][] => {
       "Boundary",
       `${state.boundary}${state.boundary === "None" ? "" : `, ${spec.boundary.advance}, mark ${status?.boundary?.grantedMark ?? "unknown"}`}`,
     ],
+    ...(roles === undefined
+      ? []
+      : ([
+          ["Fenced roles", roles.fenced.join(", ")],
+          ["Exempt roles", roles.exempt.join(", ")],
+        ] satisfies [string, string][])),
     ["Waiters", String(state.waiters)],
     ...(state.suspended ? ([["Suspended", "no new grants"]] satisfies [string, string][]) : []),
   ];

@@ -9,6 +9,10 @@ export interface GuardFlags extends DatabaseFlags {
   resource?: string;
   mode?: string;
   advance?: string;
+  connectionTokens?: boolean;
+  role?: string[];
+  allRoles?: boolean;
+  enforcement?: string;
   lockTimeout?: string;
   output?: string;
   all?: boolean;
@@ -49,7 +53,19 @@ const choice = <T extends string>(flag: string, text: string, of: readonly T[]):
 };
 
 /** Returns only the settings whose flags were given. */
-export const parseGuardSettings = ({ mode, advance }: GuardFlags) => ({
+export const parseGuardSettings = ({
+  mode,
+  advance,
+  connectionTokens,
+  role,
+  allRoles,
+  enforcement,
+}: GuardFlags) => ({
+  ...(connectionTokens !== undefined && { connectionTokens }),
+  ...((role !== undefined || allRoles === true) && { roles: role ?? [] }),
+  ...(enforcement !== undefined && {
+    enforcement: choice("--enforcement", enforcement, ["Audit", "Enforce"]),
+  }),
   ...(mode !== undefined && { mode: choice("--mode", mode, ["Hold", "Once"]) }),
   ...(advance !== undefined && { advance: choice("--advance", advance, ["OnGrant", "OnFirstWrite"]) }),
 });

@@ -1,8 +1,18 @@
 /** Renders the guard installation as a script that a database administrator can review and run with psql. */
 import { installation } from "../../postgres/schema.ts";
-import { configure, guardTable, type TableName, tableText } from "../../postgres/statements/guard.ts";
+import {
+  configure,
+  guardTable,
+  registerTable,
+  type TableName,
+  tableText,
+} from "../../postgres/statements/guard.ts";
+import { policyFlags } from "../../boundary/postgres/policy.ts";
+import { configurePolicy, type GuardPolicyChange } from "../../postgres/statements/policy.ts";
+import { describeGuard } from "../output/guard-policy.ts";
+import { printable } from "../output/text.ts";
 
-export interface PlannedGuard {
+export interface PlannedGuard extends GuardPolicyChange {
   resource: string;
   tables: readonly TableName[];
   mode?: "Hold" | "Once";
@@ -53,11 +63,13 @@ export const guardSql = (guard: PlannedGuard | undefined): string => {
   if (guard !== undefined) {
     const { resource, tables, mode = "Hold", advance = "OnGrant" } = guard;
     parts.push(
+      ...tables.map((table) => `${registerTable(table, resource).text};`),
+      `${configure(resource, mode, advance).text};`,
+      ...(policyFlags(guard).length > 0 ? [`${configurePolicy(resource, guard).text};`] : []),
       ...tables.flatMap((table, index) => [
-        `-- ${index + 2}. ${tableText(table)} rejects every write without the token of ${resource}`,
+        printable(`-- ${index + 2}. ${tableText(table)} ${describeGuard(resource, guard)}`),
         `${guardTable(table, resource).text};`,
       ]),
-      `${configure(resource, mode, advance).text};`,
     );
   }
   parts.push("commit;", roles);

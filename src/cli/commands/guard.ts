@@ -1,6 +1,7 @@
 /** `fenceline guard`: plans, installs, verifies and removes the guard in a PostgreSQL database. */
 import { parse, resourceText } from "../../api/text.ts";
 import { checkTables, guardTables, repairAll, unguardTables } from "../../boundary/postgres/install.ts";
+import { checkPolicy } from "../../boundary/postgres/policy.ts";
 import { type Examination, examine, suggestRepair } from "../../boundary/postgres/verification.ts";
 import type { Database } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
@@ -27,6 +28,7 @@ import {
   parseTables,
 } from "./guard-flags.ts";
 import { guardSql } from "./guard-sql.ts";
+import { describeGuard } from "../output/guard-policy.ts";
 import { columns, printable } from "../output/text.ts";
 
 /** SQLSTATE returned when the `fenceline` schema is not installed. */
@@ -79,12 +81,16 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
   const tables = parseTables(flags);
   const settings = parseGuardSettings(flags);
   const options = parseLockTimeout(flags);
-  const configures = flags.resource !== undefined && Object.keys(settings).length > 0;
+  // Without --resource, --mode and --advance have always been ignored.
+  const configures = Object.keys(settings).some(
+    (name) => flags.resource !== undefined || !["mode", "advance"].includes(name),
+  );
   const resource = tables.length > 0 || configures ? parseResource(flags) : undefined;
   if (resource !== undefined) warnIfInvalidName(resource, deps);
   await withDatabase(flags, deps, async (database) => {
     await mustExist(database, tables);
     await checkTables(database, tables);
+    await checkPolicy(database, settings);
     await warnAboutBackups(database, deps);
     const applied = await migrate(database, migrations, options.timeoutMs).catch((error: unknown) => {
       if (error instanceof AdministratorNeeded)
@@ -99,12 +105,16 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
       await repairAll(database, (known) => printLine(deps, `${known}: the guard is up to date`), options);
       return;
     }
-    const { mode, advance } = await guardTables(database, resource, { ...settings, tables }, options);
-    for (const table of tables)
-      printLine(deps, `${tableText(table)} rejects every write without the token of ${resource}`);
+    const { mode, advance, ...policy } = await guardTables(
+      database,
+      resource,
+      { ...settings, tables },
+      options,
+    );
+    for (const table of tables) printLine(deps, `${tableText(table)} ${describeGuard(resource, policy)}`);
     printLine(
       deps,
-      `${resource}: mode ${mode}, ${advance}; next, run fenceline guard verify --resource ${resource}`,
+      `${resource}: mode ${mode}, ${advance}${policy.connectionTokens ? ", connection tokens" : ""}${policy.enforcement === "Audit" ? ", audit mode" : ""}; next, run fenceline guard verify --resource ${resource}`,
     );
   });
 };
@@ -140,13 +150,18 @@ interface Report {
   resource: string;
   mode: string;
   advance: string;
-  /** Whether every table passed the probe. */
+  policy: Examination["policy"];
+  roles: Examination["scope"];
+  /** Whether every table passed the probe, and the guard is enforced. */
   refuses: boolean;
   probed: Examination["probed"];
   doors: ShownBypass[];
 }
 
-const buildReport = (resource: string, { probed, bypasses, mode, advance }: Examination): Report => {
+const buildReport = (
+  resource: string,
+  { probed, bypasses, mode, advance, policy, scope }: Examination,
+): Report => {
   const unproven = probed
     .filter(({ proven }) => !proven)
     .map((one) => ({
@@ -154,15 +169,26 @@ const buildReport = (resource: string, { probed, bypasses, mode, advance }: Exam
       state: "open" as const,
       closeWith: suggestRepair(one, resource, bypasses),
     }));
-  const refuses = probed.length > 0 && unproven.length === 0;
-  return { resource, mode, advance, refuses, probed, doors: [...unproven, ...bypasses] };
+  const refuses = probed.length > 0 && unproven.length === 0 && policy?.enforcement !== "Audit";
+  return {
+    resource,
+    mode,
+    advance,
+    policy,
+    roles: scope,
+    refuses,
+    probed,
+    doors: [...unproven, ...bypasses],
+  };
 };
 
 const isFenced = ({ refuses, doors }: Report): boolean =>
   refuses && !doors.some(({ state }) => state === "open");
 
 const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
-  const { resource, probed, doors } = report;
+  const { resource, probed, doors, roles, policy } = report;
+  if (policy?.enforcement === "Audit")
+    stdout.write("Audit mode is on. With enforcement, the results would be:\n\n");
   if (probed.length > 0)
     stdout.write(
       columns([
@@ -174,6 +200,13 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
           current,
         ]),
       ]),
+    );
+  if (roles !== undefined)
+    stdout.write(
+      `\n${columns([
+        ["Fenced roles:", printable(roles.fenced.join(", ")) || "none"],
+        ["Exempt roles:", printable(roles.exempt.join(", ")) || "none"],
+      ])}`,
     );
   const open = doors.filter(({ state }) => state === "open");
   const own = open.filter(isFixedByInstall);
@@ -195,7 +228,7 @@ const show = (report: Report, flags: GuardFlags, { stdout }: CliDeps): void => {
     );
   stdout.write(
     isFenced(report)
-      ? `\n${resource} is fenced: every table rejected invalid writes (tested in a transaction that was rolled back)\n`
+      ? `\n${resource} is fenced${(policy?.roles.length ?? 0) > 0 ? " for the fenced roles" : ""}: every table rejected invalid writes (tested in a transaction that was rolled back)\n`
       : `\n${resource} is not fenced: a write without a valid token can succeed\n`,
   );
 };

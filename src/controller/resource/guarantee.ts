@@ -10,6 +10,7 @@
  */
 import type { Guarantee } from "../../core/resource.ts";
 import type { BoundaryAccess, ReadyBoundary } from "../../boundary/access.ts";
+import type { RoleScope } from "../../boundary/port.ts";
 import { elapsed } from "../../core/time.ts";
 import type { Findings } from "./conditions.ts";
 import type { ReconcileContext } from "./context.ts";
@@ -19,6 +20,7 @@ export interface Proof {
   guarantee: Guarantee;
   /** Why the guarantee is Advisory although the guard is installed. */
   open: string | undefined;
+  scope?: RoleScope | undefined;
   events: readonly PendingEvent[];
 }
 
@@ -42,7 +44,8 @@ const probeGuard = async (
   events: readonly PendingEvent[];
 }> => {
   const found = await boundary.verify(signal);
-  if (found.outcome !== "open" || boundary.install === undefined) return { found, events: [] };
+  if (found.outcome !== "open" || found.intended === true || boundary.install === undefined)
+    return { found, events: [] };
   const now = deps.clock.mono();
   const { repaired: last } = memory.proof;
   if (last?.message === found.message && elapsed(last.at, now) < repairIntervalMs)
@@ -51,7 +54,7 @@ const probeGuard = async (
   const installed = await boundary.install(signal);
   if (installed.outcome === "failed")
     return {
-      found: { outcome: "open", message: `${found.message} (repair failed: ${installed.message})` },
+      found: { ...found, message: `${found.message} (repair failed: ${installed.message})` },
       events: [],
     };
   return {
@@ -76,14 +79,21 @@ export const reconcileGuarantee = async (
     const at = deps.clock.mono();
     events = tried.events;
     if (tried.found.outcome === "proven")
-      last = { hash: access.hash, at, open: undefined, guarantee: tried.found.guarantee };
-    else if (tried.found.outcome === "open") last = { hash: access.hash, at, open: tried.found.message };
+      last = {
+        hash: access.hash,
+        at,
+        open: undefined,
+        guarantee: tried.found.guarantee,
+        scope: tried.found.scope,
+      };
+    else if (tried.found.outcome === "open")
+      last = { hash: access.hash, at, open: tried.found.message, scope: tried.found.scope };
     else if (before === undefined || elapsed(before.at, at) >= proofValidMs)
       // The result is not cached, so the next reconcile probes again.
       return { ...unproven, open: `the guard could not be verified: ${tried.found.message}`, events };
     proof.last = last;
   }
-  if (last?.open !== undefined) return { ...unproven, open: last.open, events };
+  if (last?.open !== undefined) return { ...unproven, open: last.open, scope: last.scope, events };
   if (
     last !== before &&
     (proof.shownAt === undefined || elapsed(proof.shownAt, deps.clock.mono()) >= verifiedTimeIntervalMs)
@@ -94,6 +104,7 @@ export const reconcileGuarantee = async (
   return {
     guarantee: access.onGrant ? (last?.guarantee ?? "Fenced") : "Advisory",
     open: undefined,
+    scope: last?.scope,
     events,
   };
 };

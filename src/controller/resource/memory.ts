@@ -2,7 +2,7 @@
 import type { FencedResource, FencedResourceStatus } from "../../api/fenced-resource.ts";
 import type { HistoryEntry } from "../../api/history.ts";
 import type { BoundaryAccess } from "../../boundary/access.ts";
-import type { RejectionCounts } from "../../boundary/port.ts";
+import type { RejectionCounts, RoleScope } from "../../boundary/port.ts";
 import { maxEndedAttempts, type LeaseView } from "../../core/lease.ts";
 import { type Observation, observe, takeableAt } from "../../core/observation.ts";
 import { elapsed, type MonoTime } from "../../core/time.ts";
@@ -65,7 +65,13 @@ export interface Memory {
   proof: {
     /** The last completed probe, with the boundary hash and any bypass found. */
     last:
-      | { hash: string; open: string | undefined; guarantee?: "Idempotent" | undefined; at: MonoTime }
+      | {
+          hash: string;
+          open: string | undefined;
+          guarantee?: "Idempotent" | undefined;
+          scope?: RoleScope | undefined;
+          at: MonoTime;
+        }
       | undefined;
     /** When the guard was last repaired, and why. */
     repaired: { message: string; at: MonoTime } | undefined;

@@ -48,7 +48,11 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   const hasKeys = resource.keys !== undefined;
   const sequence = await (hasKeys ? reconcileKeyedSequence : reconcileSequence)(context, bound, seen.mark);
   const boundary = await reconcileBoundary(context, seen, sequence);
-  const { guarantee, open, events } = await reconcileGuarantee(context, seen.access, boundary.findings);
+  const { guarantee, open, scope, events } = await reconcileGuarantee(
+    context,
+    seen.access,
+    boundary.findings,
+  );
   const findings: Findings = {
     invalid: timingProblem(resource),
     suspended: resource.suspended,
@@ -65,6 +69,7 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     store: sequence.store,
     mark: boundary.mark,
     guarantee,
+    scope,
     events: [...sequence.events, ...boundary.events, ...events],
   };
   const dueAt = await reconcileStatus(context, hasKeys ? summarizeKeys(context, outcome) : outcome);

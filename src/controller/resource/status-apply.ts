@@ -83,7 +83,7 @@ const record = ({ deps, object, memory }: ReconcileContext, events: readonly Pen
 /** The findings and events of the previous reconcile steps. */
 export type ReconcileOutcome = Pick<
   StatusInput,
-  "lease" | "findings" | "ceiling" | "store" | "mark" | "guarantee"
+  "lease" | "findings" | "ceiling" | "store" | "mark" | "guarantee" | "scope"
 > & {
   events: readonly PendingEvent[];
 };

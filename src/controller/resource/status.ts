@@ -1,6 +1,7 @@
 /** Pure functions that build a resource's status from reconcile findings. */
-import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
+import { type FencedResourceStatus, maxStatusRoles } from "../../api/fenced-resource.ts";
 import { listTransfers } from "../../api/history.ts";
+import type { RoleScope } from "../../boundary/port.ts";
 import type { Guarantee } from "../../core/resource.ts";
 import { noToken, type Token } from "../../core/token.ts";
 import type { FencedLease } from "../../kube/leases.ts";
@@ -20,6 +21,7 @@ export interface StatusInput {
   generation: number | undefined;
   findings: Findings;
   guarantee: Guarantee;
+  scope?: RoleScope | undefined;
   issuer: string;
   /** The Lease, if it is the resource's own. */
   lease: FencedLease | undefined;
@@ -45,6 +47,12 @@ export interface StatusResult {
   changes: OwnershipChange[];
 }
 
+const limitRoles = ({ fenced, exempt }: RoleScope) => ({
+  fenced: fenced.slice(0, maxStatusRoles),
+  exempt: exempt.slice(0, maxStatusRoles),
+  ...(Math.max(fenced.length, exempt.length) > maxStatusRoles && { truncated: true }),
+});
+
 export const buildStatus = (found: StatusInput): StatusResult => {
   const { before, lease, now, mark } = found;
   const transfers = listTransfers(before);
@@ -63,6 +71,7 @@ export const buildStatus = (found: StatusInput): StatusResult => {
   );
   const boundary = omitUndefined({
     ...before?.boundary,
+    roles: found.scope && limitRoles(found.scope),
     grantedMark: mark?.toString() ?? before?.boundary?.grantedMark,
     verifiedTime: found.verified ? now : before?.boundary?.verifiedTime,
     refusedStaleTime: found.refusedStale > 0 ? now : before?.boundary?.refusedStaleTime,

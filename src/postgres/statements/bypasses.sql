@@ -201,6 +201,7 @@ union all
 select 'rights', 'privileges on the guard''s schema or tables are missing, so valid writes can fail', 'open', '-- run fenceline guard install'
   where not (has_schema_privilege('fenceline_owner', 'fenceline', 'USAGE') and has_schema_privilege('fenceline_worker', 'fenceline', 'USAGE')
     and has_schema_privilege('fenceline_issuer', 'fenceline', 'USAGE') and has_table_privilege('fenceline_issuer', 'fenceline.guarded', 'SELECT')
+    and has_table_privilege('fenceline_issuer', to_regclass('fenceline.policy')::oid, 'SELECT') is not false
     and not exists (select from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relkind = 'r' and not has_table_privilege('fenceline_owner', c.oid, 'UPDATE')))
 union all
 select 'version', format('the schema fenceline is at version %s, and version %s is available', v.here, :latest), 'warning',

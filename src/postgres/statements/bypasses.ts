@@ -22,6 +22,9 @@ const kinds = [
   "rule",
   "owner",
   "role",
+  "default",
+  "scope",
+  "audit",
   "ddl",
   "probe",
   "closed",
@@ -76,6 +79,12 @@ export const bypasses = (
       newer_here: newerVersionSql(migrations),
     },
   ),
+  row,
+});
+
+/** Lists the bypasses that a resource's policy allows. Requires schema version 5. */
+export const policyBypasses = (resource: string): Statement<Bypass> => ({
+  text: fill(sqlFile("statements/policy-bypasses"), { resource }),
   row,
 });
 

@@ -114,10 +114,11 @@ export type Probed = z.infer<typeof probed>;
 
 /**
  * Probes each guarded table in a subtransaction that is rolled back. Fails with FNC03 for an unknown resource. The
- * server-side timeout keeps a hanging trigger from holding the session after the client disconnects.
+ * server-side timeout keeps a hanging trigger from holding the session after the client disconnects. In audit mode, it
+ * shows what enforcement would do.
  */
 export const probe = (resource: string): Statement<Probed> => ({
-  text: sql`set local statement_timeout = '8s'; set local jit = off;
+  text: sql`set local statement_timeout = '8s'; set local fenceline.enforce = on; set local jit = off;
     select relation, missing, stale, current from fenceline.probe(${resource})`,
   row: probed,
 });

@@ -38,14 +38,11 @@ begin
     p.role_ids := array(select r.oid from pg_roles r where r.rolname = any ($3) order by r.rolname);
     p.role_ids_database := fenceline.database_id();
   end if;
-  if p.enforcement = 'Audit' then
-    if stored.enforcement <> 'Audit' then
-      execute format('create sequence if not exists %s', fenceline.audit_counter($1));
-      perform fenceline.audit_reset($1);
-    end if;
-  elsif stored.enforcement = 'Audit' or to_regclass(fenceline.audit_counter($1)) is not null then
-    perform pg_advisory_xact_lock(1179534170, m.gate);
-    execute format('drop sequence if exists %s', fenceline.audit_counter($1));
+  if p.enforcement = 'Enforce' then
+    perform fenceline.enforce($1);
+  elsif stored.enforcement = 'Enforce' then
+    execute format('create sequence if not exists %s', fenceline.audit_counter($1));
+    perform fenceline.audit_reset($1);
   end if;
   update fenceline.policy x
     set connection_tokens = p.connection_tokens, roles = p.roles, role_ids = p.role_ids,

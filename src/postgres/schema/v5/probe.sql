@@ -26,9 +26,9 @@ begin
         perform fenceline.probe_write(g.relid, $1);
         raise exception using errcode = 'FNC00';
       exception when others or assert_failure or query_canceled then
-        -- Locks of a session outlive what is rolled back: a trigger could leave one to the issuer, whom evict spares.
+        -- Session locks survive the rollback. A trigger could leave one on the issuer's session, which evict skips.
         perform pg_advisory_unlock_all();
-        -- Not answered is neither refused nor accepted.
+        -- A timeout or transient failure is not a result.
         if sqlstate ~ '^(40|53|55P03|57)' then
           raise;
         end if;
