@@ -18,6 +18,7 @@ import { startKeyCleanup } from "./key-cleanup.ts";
 import { observeLease } from "./lease.ts";
 import { makeMemory, type Memory } from "./memory.ts";
 import { latest, reconcileResource } from "./reconcile.ts";
+import { afterRenewal } from "./settled.ts";
 import { prepareStandbys } from "./sequence-standby.ts";
 
 export interface Controller {
@@ -36,7 +37,7 @@ export interface Controller {
 }
 
 /** Concurrent reconciles. Each spends most of its time waiting for the API server. */
-const concurrency = 4;
+const concurrency = 16;
 
 export const makeController = (deps: ControllerDeps): Controller => {
   const { caches, clock, random, log, metrics } = deps;
@@ -76,6 +77,8 @@ export const makeController = (deps: ControllerDeps): Controller => {
     }
     const memory = getMemory(key);
     const object = latest(seen, memory.written);
+    // Once the watch has caught up, the written object is only a second copy.
+    if (object === seen) memory.written = undefined;
     return reconcileResource({ deps, object, resource: resourceSpec(object), memory, restores, signal });
   };
 
@@ -87,7 +90,10 @@ export const makeController = (deps: ControllerDeps): Controller => {
         const resource = resourceSpec(object);
         if (resource.keys !== undefined) keyCleanup?.track(resource);
         const lease = cachedLease(caches, resource);
-        if (lease !== undefined) observeLease({ deps, object, memory: getMemory(key) }, lease);
+        const memory = getMemory(key);
+        if (lease !== undefined) observeLease({ deps, object, memory }, lease);
+        memory.settled = afterRenewal(memory.settled, lease?.view, clock.mono());
+        if (memory.settled !== undefined) return;
       }
       queue?.add(key);
     },

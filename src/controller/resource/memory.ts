@@ -10,6 +10,7 @@ import { higher, noToken, type Token } from "../../core/token.ts";
 import type { SequenceState } from "../../token-store/port.ts";
 import type { Findings } from "./conditions.ts";
 import { type Heartbeat, holderDisplayName, type Names } from "./status-mirror.ts";
+import type { Settled } from "./settled.ts";
 import type { PendingEvent } from "./events.ts";
 
 export interface Memory {
@@ -33,6 +34,7 @@ export interface Memory {
   /** Entries that the database has not confirmed, by token. */
   unsavedHolders: Map<string, HistoryEntry>;
   observation: Observation | undefined;
+  settled: Settled | undefined;
   /** The Lease record last reported as expired: it counts as expired until the record changes. */
   expired: string | undefined;
   /** When the Lease's uid, holder or token last changed. */
@@ -80,23 +82,27 @@ export interface Memory {
   };
 }
 
+/** Shared, because an empty Map takes about 200 bytes. */
+const empty: ReadonlyMap<string, never> = new Map<string, never>();
+
 export const makeMemory = (): Memory => ({
   written: undefined,
   writtenAt: undefined,
   pendingEvents: [],
   unanswered: undefined,
-  names: new Map(),
-  forcedBy: new Map(),
+  names: empty,
+  forcedBy: empty,
   history: undefined,
   watchedHolders: new Map(),
   watchedToken: noToken,
   unsavedHolders: new Map(),
   observation: undefined,
+  settled: undefined,
   expired: undefined,
   unchangedSince: undefined,
   highest: noToken,
   repaired: 0,
-  heartbeats: new Map(),
+  heartbeats: empty,
   access: undefined,
   checked: undefined,
   sequence: undefined,

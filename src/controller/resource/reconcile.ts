@@ -6,7 +6,7 @@ import type { Reconciled } from "../../kube/work-queue.ts";
 import { reconcileBoundary } from "./boundary-apply.ts";
 import { readBoundary } from "./boundary-read.ts";
 import type { Findings } from "./conditions.ts";
-import { checkIntervalMs, type ReconcileContext } from "./context.ts";
+import { cachedLease, checkIntervalMs, type ReconcileContext } from "./context.ts";
 import { countUnknownEffects } from "./effects.ts";
 import { reconcileGuarantee } from "./guarantee.ts";
 import { recordHistory } from "./history.ts";
@@ -40,6 +40,7 @@ const isUnhealthy = ({ lease, tokens, boundary, open }: Findings): boolean =>
 /** Throws, without writing the status, if the reconcile must be retried. */
 export const reconcileResource = async (context: ReconcileContext): Promise<Reconciled> => {
   const { deps, resource, memory } = context;
+  memory.settled = undefined;
   recordHistory(context);
   const binding = await reconcileLease(context);
   const bound = binding.kind === "bound" ? binding.lease : undefined;
@@ -74,6 +75,12 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   };
   const dueAt = await reconcileStatus(context, hasKeys ? summarizeKeys(context, outcome) : outcome);
   const now = deps.clock.mono();
+  // Compare later versions with the one that the watch has delivered, and only if this reconcile was based on it.
+  const view = cachedLease(deps.caches, resource)?.view;
+  const isCurrent =
+    view?.holder !== undefined && view.resourceVersion === boundary.lease?.view.resourceVersion;
+  if (isCurrent && !isUnhealthy(findings) && memory.expired !== memory.observation?.record)
+    memory.settled = { view, until: after(memory.checked?.at ?? now, checkIntervalMs) };
   return {
     requeueAfterMs: soonest(now, [
       ...dueAt,

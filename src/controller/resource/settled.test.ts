@@ -1,0 +1,33 @@
+import { expect, test } from "vitest";
+import { monoTime } from "../../core/time.ts";
+import { readLease } from "../../kube/leases.ts";
+import { afterRenewal } from "./settled.ts";
+
+const viewAt = (second: number, spec: object = {}) =>
+  readLease(
+    {
+      metadata: { name: "fenceline-orders", uid: "u", resourceVersion: String(second) },
+      spec: {
+        holderIdentity: "pod:a/1",
+        leaseDurationSeconds: 15,
+        renewTime: `2026-01-01T00:00:0${second}.000000Z`,
+        ...spec,
+      },
+    },
+    { namespace: "shop", name: "orders" },
+  ).view;
+const settled = { view: viewAt(1), until: monoTime(30_000) };
+
+test("a renewal needs no reconcile", () => {
+  expect(afterRenewal(settled, viewAt(2), monoTime(0))).toEqual({ ...settled, view: viewAt(2) });
+});
+
+test.for([
+  ["another object changed", viewAt(1), 0],
+  ["the holder changed", viewAt(2, { holderIdentity: "" }), 0],
+  ["the duration changed", viewAt(2, { leaseDurationSeconds: 3 }), 0],
+  ["the Lease was deleted", undefined, 0],
+  ["a periodic check is due", viewAt(2), 30_000],
+] as const)("a reconcile is needed if %s", ([, view, now]) => {
+  expect(afterRenewal(settled, view, monoTime(now))).toBeUndefined();
+});
