@@ -3,8 +3,11 @@
  * expects a number rejects it instead of accepting a rounded value.
  */
 
-/** A cheap precheck: parsing with a reviver is several times slower, and large integers are rare. */
-const perhapsBig = /[:[,\s]-?\d{16,}/;
+/**
+ * A cheap precheck: parsing with a reviver is several times slower, and large integers are rare. The 16 digits are
+ * spelled out, because V8 then skips ahead instead of testing every position.
+ */
+const perhapsBig = /\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d\s*(?:[,\]}]|$)/;
 
 type Reviver = (this: unknown, key: string, value: unknown, context: { source?: string }) => unknown;
 

@@ -69,9 +69,12 @@ export const readAll = async (
   namespace: string | undefined,
   now: () => WallTime,
 ): Promise<ResourceView[]> => {
+  // Both lists are read concurrently. An error about Leases matters only if there are resources.
+  const listingLeases = readPages(client, leaseKind, { namespace, labelSelector: resourceLabel });
+  listingLeases.catch(() => {});
   const resources = await readPages(client, fencedResourceKind, { namespace });
   if (resources.length === 0) return [];
-  const leases = await readPages(client, leaseKind, { namespace, labelSelector: resourceLabel });
+  const leases = await listingLeases;
   const byName = new Map(
     leases.map((lease) => [`${lease.metadata.namespace}/${lease.metadata.name}`, lease]),
   );
