@@ -2196,6 +2196,10 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    objectSelector:
+      matchExpressions:
+        - key: fenceline.dev/resource
+          operator: DoesNotExist
     resourceRules:
       - apiGroups:
           - coordination.k8s.io

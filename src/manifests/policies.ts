@@ -140,6 +140,8 @@ const ownLeasePolicy = (ours: string, { systemNamespace }: PolicyOptions): Polic
   name: "own-leases",
   comment: "Fenceline's accounts write only the Leases of fenced resources and the leader election Lease.",
   rules: leases(["CREATE", "UPDATE"]),
+  // A labeled Lease always passes, and a selector is much cheaper than evaluating the policy for every renewal.
+  objectSelector: { matchExpressions: [{ key: resourceLabel, operator: "DoesNotExist" }] },
   matchConditions: [{ name: "ours", expression: ours }],
   validations: [
     {
