@@ -14,7 +14,9 @@ begin
       perform from fenceline.effect e where e.resource = $1 and e.name = $2 and e.id = $3 and e.version = $4
         and jsonb_array_length(e.record -> 'sends') = jsonb_array_length($7 -> 'sends');
     end if;
-    if not found then
+    if not found and $1 like '%/%/%' then
+      perform fenceline.require_key($1, $5);
+    elsif not found then
       perform fenceline.enter_slowly($1, $5);
     end if;
   end if;

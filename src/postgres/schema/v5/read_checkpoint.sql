@@ -23,21 +23,25 @@ begin
   if current_setting('synchronous_commit') in ('off', 'local', 'remote_write') then
     perform set_config('synchronous_commit', 'on', true);
   end if;
-  perform pg_advisory_xact_lock_shared(1179534156, fenceline.gate($1));
-  update fenceline.mark k set granted = $2, attempt = null
-    where k.resource = $1 and $2 > k.granted
-      and (k.issuer is null or (k.advance = 'OnFirstWrite' and $2 - k.granted <= 4294967296))
-      and fenceline.closing(k) is null;
-  select * into m from fenceline.mark k where k.resource = $1 for share;
-  if not found then
-    perform fenceline.unknown($1, $2::text);
+  if $1 like '%/%/%' then
+    perform fenceline.require_key($1, $2);
+  else
+    perform pg_advisory_xact_lock_shared(1179534156, fenceline.gate($1));
+    update fenceline.mark k set granted = $2, attempt = null
+      where k.resource = $1 and $2 > k.granted
+        and (k.issuer is null or (k.advance = 'OnFirstWrite' and $2 - k.granted <= 4294967296))
+        and fenceline.closing(k) is null;
+    select * into m from fenceline.mark k where k.resource = $1 for share;
+    if not found then
+      perform fenceline.unknown($1, $2::text);
+    end if;
+    case
+      when fenceline.closing(m) is not null then perform fenceline.refuse('FNC07', m, $2::text);
+      when $2 < m.granted then perform fenceline.refuse('FNC01', m, $2::text);
+      when $2 > m.granted then perform fenceline.refuse('FNC04', m, $2::text);
+      else null;
+    end case;
   end if;
-  case
-    when fenceline.closing(m) is not null then perform fenceline.refuse('FNC07', m, $2::text);
-    when $2 < m.granted then perform fenceline.refuse('FNC01', m, $2::text);
-    when $2 > m.granted then perform fenceline.refuse('FNC04', m, $2::text);
-    else null;
-  end case;
   perform pg_advisory_xact_lock_shared(1179534157, hashtext($1 || ' ' || $3));
   return (select c.value from fenceline.checkpoint c where c.resource = $1 and c.name = $3);
 end
