@@ -4,7 +4,7 @@ import type { BoundarySpec } from "./boundary-spec.ts";
 import { int32, type Rule } from "./crd.ts";
 
 /** `None`, and the types that implement `Boundary.keys`. */
-const keyedBoundaryTypes: readonly BoundarySpec["type"][] = ["None", "PostgreSQL"];
+const keyedBoundaryTypes: readonly BoundarySpec["type"][] = ["None", "PostgreSQL", "Gateway"];
 
 export const keysSpec = z
   .object({
@@ -39,5 +39,15 @@ export const keysRules: Rule[] = [
     rule: "!has(self.keys) || self.boundary.advance == 'OnGrant'",
     message: "requires boundary.advance OnGrant: only a grant creates the high-water mark of a key",
     fieldPath: ".keys",
+  },
+  {
+    rule: "!has(self.keys) || !has(self.boundary.postgresql) || self.boundary.postgresql.mode == 'Hold'",
+    message: "requires boundary.postgresql.mode Hold: use a checkpoint to apply work once",
+    fieldPath: ".keys",
+  },
+  {
+    rule: "!has(self.boundary.postgresql) || self.boundary.postgresql.tables.all(t, has(t.keyColumn) == has(self.keys))",
+    message: "keyColumn must be set on every table if spec.keys is set, and on none otherwise",
+    fieldPath: ".boundary.postgresql.tables",
   },
 ];

@@ -72,7 +72,8 @@ export interface OpenEffects {
 export interface EffectDecision {
   name: string;
   id: string;
-  decision: Decision;
+  /** `key` is set if the effect belongs to a key. */
+  decision: Decision & { key?: string };
 }
 
 /** The high-water mark of one key. */

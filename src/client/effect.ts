@@ -11,6 +11,7 @@
  */
 import { type EffectState, isDecided } from "../core/effect.ts";
 import { FencelineError } from "../core/error.ts";
+import { quoteScope, splitScope } from "../core/scope.ts";
 import { parseToken, type Token } from "../core/token.ts";
 import { digestOf } from "../ledger/digest.ts";
 import { makePostgresLedger } from "../ledger/postgres.ts";
@@ -23,7 +24,7 @@ import {
 } from "../ledger/port.ts";
 import { runEffect as run, type SendResult } from "../ledger/run.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
-import type { Fence } from "./fence.ts";
+import { checkedScope, type Fence } from "./fence-statements.ts";
 import { queryableOf } from "./queryable.ts";
 import { fenceRefusal } from "./refusal.ts";
 import { olderSchema } from "./sql-errors.ts";
@@ -78,7 +79,7 @@ export class NotSent extends FencelineError {
   }
 }
 
-/** Identifies an effect. It must be the same for every holder and attempt. */
+/** Identifies an effect within its resource or key. It must be the same for every holder and attempt. */
 export interface EffectOf {
   /** The operation, such as `charge`: up to 128 characters, without a slash. */
   name: string;
@@ -113,6 +114,8 @@ export interface Effected<Result> {
 
 /** An effect without a known outcome. */
 export interface OpenEffect {
+  /** The key of a keyed resource that the effect belongs to. Only a holder of this key can continue it. */
+  key?: string;
   name: string;
   id: string;
   /** `intended`, `sent` or `unknown`. */
@@ -149,7 +152,7 @@ const valueOf = (answer: Answer): unknown =>
   typeof answer === "object" && answer !== null && "value" in answer ? answer.value : undefined;
 
 const validateEffect = (
-  { resource, token }: Fence,
+  { resource, key, token }: Fence,
   { name, id }: EffectOf,
 ): EffectName & { token: Token } => {
   const read = parseToken(String(token));
@@ -167,7 +170,7 @@ const validateEffect = (
     throw new TypeError(
       `the id of an effect is 1 to 255 characters, for example the number of an order, and not ${id}`,
     );
-  return { resource, name, id, token: read };
+  return { resource: checkedScope({ resource, key }), name, id, token: read };
 };
 
 const keyReusedError = (effectLabel: string): EffectError =>
@@ -210,7 +213,7 @@ const known = <Result>(entry: LedgerEntry, effectLabel: string, cause: unknown):
     case "unknown":
       throw new EffectError(
         "effect_unknown",
-        `the outcome of ${effectLabel} is unknown: sent under token ${sender?.token ?? "?"}, last updated ${formatAge(changedMs)}; check the provider for key ${key}, then: fenceline effects show ${entry.resource} ${entry.name}/${entry.id}`,
+        `the outcome of ${effectLabel} is unknown: sent under token ${sender?.token ?? "?"}, last updated ${formatAge(changedMs)}; check the provider for key ${key}, then: fenceline effects show ${quoteScope(entry.resource)} ${entry.name}/${entry.id}`,
         undefined,
         cause,
       );
@@ -241,7 +244,7 @@ export const runEffect = async <Result>(
   { waitMs = 30_000, honouredForMs = 0, again = false, keepMs = 30 * dayMs, signal }: EffectOptions = {},
 ): Promise<Effected<Result>> => {
   const name = validateEffect(fence, effect);
-  const effectLabel = `${name.resource} ${name.name}/${name.id}`;
+  const effectLabel = `${quoteScope(name.resource)} ${name.name}/${name.id}`;
   if (await isInTransaction(database))
     throw new TypeError(
       `${effectLabel}: runEffect cannot run in a transaction, because a rollback would erase its record: pass a pool, or use intendEffect`,
@@ -306,7 +309,7 @@ export const runEffect = async <Result>(
         throw new EffectError("effect_rejected", `${effectLabel} was rejected`, thrown.answer, thrown);
       throw new EffectError(
         "effect_unknown",
-        `the outcome of ${effectLabel} is unknown: check the provider for key ${done.key}, then: fenceline effects show ${name.resource} ${name.name}/${name.id}`,
+        `the outcome of ${effectLabel} is unknown: check the provider for key ${done.key}, then: fenceline effects show ${quoteScope(name.resource)} ${name.name}/${name.id}`,
         undefined,
         thrown,
       );
@@ -336,11 +339,23 @@ export const intendEffect = async (transaction: object, fence: Fence, effect: Ef
   if ((await ledger.write(write)) !== undefined) return;
   const before = await ledger.read(write);
   if (before !== undefined && before.effect.digest !== write.effect.digest)
-    throw keyReusedError(`${write.resource} ${write.name}/${write.id}`);
+    throw keyReusedError(`${quoteScope(write.resource)} ${write.name}/${write.id}`);
+};
+
+const toOpenEffect = (entry: LedgerEntry): OpenEffect => {
+  const { key } = splitScope(entry.resource);
+  return {
+    ...(key !== undefined && { key }),
+    name: entry.name,
+    id: entry.id,
+    state: withExpiredClaim(entry).state,
+    token: entry.effect.sends.at(-1)?.token,
+  };
 };
 
 /**
- * Lists a resource's effects that have no known outcome, newest first. A previous holder may have left them.
+ * Lists a resource's effects that have no known outcome, newest first. A previous holder may have left them. Pass
+ * a holding to list those of its key; a resource name lists those of all keys.
  *
  * @throws Error if the ledger cannot be read.
  * @example
@@ -348,10 +363,8 @@ export const intendEffect = async (transaction: object, fence: Fence, effect: Ef
  * for (const { name, id, state } of await openEffects(pool, "shop/orders")) console.log(name, id, state);
  * ```
  */
-export const openEffects = async (database: object, resource: string): Promise<OpenEffect[]> =>
-  (await makePostgresLedger(queryableOf(database)).list({ resource, open: true })).map((entry) => ({
-    name: entry.name,
-    id: entry.id,
-    state: withExpiredClaim(entry).state,
-    token: entry.effect.sends.at(-1)?.token,
-  }));
+export const openEffects = async (database: object, of: string | Pick<Fence, "resource" | "key">): Promise<OpenEffect[]> => {
+  const resource = typeof of === "string" ? of : checkedScope(of);
+  const entries = await makePostgresLedger(queryableOf(database)).list({ resource, open: true });
+  return entries.map(toOpenEffect);
+};

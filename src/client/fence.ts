@@ -10,8 +10,8 @@
  */
 import type { Client, Pool, PoolClient } from "pg";
 import { FencelineError } from "../core/error.ts";
-import { parseToken, type Token } from "../core/token.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
+import { type CheckedFence, checkFence, checkFences, enterSql, type Fence, saveCheckpointSql } from "./fence-statements.ts";
 import {
   type TransactionLibrary,
   libraryOf,
@@ -23,15 +23,7 @@ import { fenceRefusal, FenceRefusal } from "./refusal.ts";
 import { fieldOf, innermost, olderSchema, sqlstateOf } from "./sql-errors.ts";
 import { isInTransaction } from "./transaction.ts";
 
-/** A resource and its fencing token, from `acquire` or from the sidecar's files. */
-export interface Fence {
-  /** `namespace/name`. */
-  resource: string;
-  /** 1 to 9223372036854775807, as a bigint or decimal text. A JavaScript number would lose precision. */
-  token: bigint | string;
-  /** Aborted when the lease is lost. No transaction starts after that. */
-  lost?: AbortSignal;
-}
+export type { Fence } from "./fence-statements.ts";
 
 /** Isolation level of the transaction. */
 export type Isolation = "read committed" | "repeatable read" | "serializable";
@@ -44,7 +36,7 @@ export interface FenceOptions {
   attempts?: number;
   /**
    * Progress to commit atomically with the work, for {@link readCheckpoint}: JSON up to 16 KiB. It is serialized after
-   * the work finishes, so the work can set its fields. With several fences, it is saved for each resource.
+   * the work finishes, so the work can set its fields. With several fences, it is saved for each resource or key.
    */
   checkpoint?: unknown;
   /** Distinguishes several checkpoints of one resource. Default: `main`. */
@@ -88,31 +80,10 @@ const isRefusedCommit = (thrown: unknown): boolean => {
   return sqlstate !== undefined && !/^(57P0|08|58|XX)/.test(sqlstate);
 };
 
-interface CheckedFence {
-  resource: string;
-  token: Token;
-  lost: AbortSignal | undefined;
-}
-
-const checkFence = (fence: Fence): CheckedFence => {
-  const token = typeof fence.token === "bigint" ? parseToken(String(fence.token)) : parseToken(fence.token);
-  if (token === undefined || token < 1n)
-    throw new TypeError(
-      `the token of ${fence.resource} is ${JSON.stringify(String(fence.token))}: it must be decimal digits, 1 to 9223372036854775807`,
-    );
-  return { resource: fence.resource, token, lost: fence.lost };
-};
-
-const checkFences = (fences: Fence | readonly Fence[]): CheckedFence[] =>
-  ("resource" in fences ? [fences] : fences).map(checkFence);
-
-const enterSql = (entries: readonly CheckedFence[]): string =>
-  `select ${entries.map(({ resource, token }) => `fenceline.enter(${literal(resource)}, ${token})`).join(", ")}`;
-
 /**
  * Returns the SQL statement, without parameters, to run first in a transaction that you manage yourself.
  *
- * @throws TypeError if a token is invalid.
+ * @throws TypeError if a token or key is invalid.
  * @example
  * ```ts
  * await client.query("begin");
@@ -122,15 +93,6 @@ const enterSql = (entries: readonly CheckedFence[]): string =>
 export const enter = (fences: Fence | readonly Fence[]): string => enterSql(checkFences(fences));
 
 const mainCheckpoint = "main";
-
-const saveCheckpointSql = (entries: readonly CheckedFence[], checkpoint: unknown, name: string): string => {
-  const json = JSON.stringify(checkpoint);
-  if (json === undefined) throw new TypeError(`a checkpoint must be JSON, not a ${typeof checkpoint}`);
-  if (entries.length === 0) throw new TypeError("a checkpoint requires at least one fence");
-  const save = ({ resource }: CheckedFence): string =>
-    `fenceline.save_checkpoint(${literal(resource)}, ${literal(json)}, ${literal(name)})`;
-  return `select ${entries.map(save).join(", ")}`;
-};
 
 /** SQLSTATE no_active_sql_transaction. */
 const noTransaction = "25P01";
@@ -189,7 +151,7 @@ interface WithFence {
  * @throws {@link CommitUnknown} if the outcome of COMMIT is unknown.
  * @throws {@link RolledBack} if `work` swallowed a statement's error.
  * @throws `SchemaOutdated` if the guard is not installed or is too old.
- * @throws TypeError if a token is invalid, or `database` is unsupported or already in a transaction.
+ * @throws TypeError if a token or key is invalid, or `database` is unsupported or already in a transaction.
  * @throws The reason of an aborted `lost` signal, or any error from `work` or the server.
  * @example
  * ```ts
@@ -242,8 +204,8 @@ export const readCheckpoint = async <Checkpoint = unknown>(
   fence: Fence,
   name: string = mainCheckpoint,
 ): Promise<Checkpoint | undefined> => {
-  const { resource, token, lost } = checkFence(fence);
-  const text = `select fenceline.read_checkpoint(${literal(resource)}, ${token}, ${literal(name)})::text as value`;
+  const { scope, token, lost } = checkFence(fence);
+  const text = `select fenceline.read_checkpoint(${literal(scope)}, ${token}, ${literal(name)})::text as value`;
   const execute =
     libraryOf(database)?.execute ?? ((client: object, text: string) => (client as PoolClient).query(text));
   const read = async (transaction: object): Promise<unknown> => {

@@ -10,7 +10,7 @@ import {
 } from "../holder/gateway-request.ts";
 import { findDev } from "../runtime/dev-server.ts";
 import { followCredentials } from "../runtime/http/connector.ts";
-import type { Fence } from "./fence.ts";
+import { checkedScope, type Fence } from "./fence-statements.ts";
 import type { ConnectOptions, Holding } from "./holding.ts";
 
 const maxRedirects = 20;
@@ -42,7 +42,8 @@ const toResponse = (received: ProviderResponse, method: string): Response => {
 };
 
 const grantOf = (holding: Fence | Holding): GatewayGrant => {
-  const { resource, lost } = holding;
+  const { resource, key, lost } = holding;
+  checkedScope(holding);
   const token = parseToken(String(holding.token));
   if (!/^[a-z\d-]+\/[a-z\d][a-z\d.-]*$/.test(resource) || token === undefined || token < 1n)
     throw new TypeError(
@@ -50,7 +51,7 @@ const grantOf = (holding: Fence | Holding): GatewayGrant => {
     );
   const isOver = () =>
     "state" in holding ? ["lost", "released"].includes(holding.state()) : lost?.aborted === true;
-  return { resource, token, isOver };
+  return { resource, key, token, isOver };
 };
 
 /**

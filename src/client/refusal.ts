@@ -14,6 +14,7 @@
  */
 import { guardErrorCodes } from "../api/problem-codes.ts";
 import { FencelineError } from "../core/error.ts";
+import { describeLock } from "../core/lock-key.ts";
 import * as sql from "./sql-errors.ts";
 
 /** Why the guard rejected a write. */
@@ -25,17 +26,20 @@ export class FenceRefusal extends FencelineError {
   readonly code: RefusalCode;
   /** `namespace/name`, if the guard reported it. */
   readonly resource: string | undefined;
+  /** The key of the rejected row or token, if the resource has keys. */
+  readonly key: string | undefined;
   /** The token of the rejected write, in decimal. */
   readonly offered: string | undefined;
   /** The high-water mark it was compared with, in decimal. */
   readonly accepted: string | undefined;
 
   constructor(code: RefusalCode, detail: Detail, hint: string, cause: unknown) {
-    const { resource, offered, accepted } = detail;
+    const { resource, key, offered, accepted } = detail;
     const tokens = offered === undefined ? "" : `: token ${offered}, high-water mark ${accepted ?? "?"}`;
-    super(`${resource ?? "the database"} rejected the write (${code})${tokens}. ${hint}`.trim(), { cause });
+    super(`${describeLock(resource ?? "the database", key)} rejected the write (${code})${tokens}. ${hint}`.trim(), { cause });
     this.code = code;
     this.resource = resource;
+    this.key = key;
     this.offered = offered;
     this.accepted = accepted;
   }
@@ -46,11 +50,7 @@ export class StaleToken extends FenceRefusal {
   override readonly name = "StaleToken";
 }
 
-interface Detail {
-  resource?: string;
-  offered?: string;
-  accepted?: string;
-}
+type Detail = Partial<Record<"resource" | "key" | "offered" | "accepted", string | undefined>>;
 
 const isGuardSqlstate = (sqlstate: string | undefined): sqlstate is keyof typeof guardErrorCodes =>
   sqlstate !== undefined && sqlstate in guardErrorCodes;
@@ -59,12 +59,7 @@ const parseDetail = (thrown: unknown): Detail => {
   try {
     const found: unknown = JSON.parse(sql.fieldOf(thrown, "detail") ?? "{}");
     const text = (name: string) => sql.fieldOf(found, name);
-    const [resource, offered, accepted] = [text("resource"), text("offered"), text("accepted")];
-    return {
-      ...(resource === undefined ? {} : { resource }),
-      ...(offered === undefined ? {} : { offered }),
-      ...(accepted === undefined ? {} : { accepted }),
-    };
+    return { resource: text("resource"), key: text("key"), offered: text("offered"), accepted: text("accepted") };
   } catch {
     return {};
   }

@@ -1,6 +1,7 @@
 /** The caller's response for an effect: the provider's, a stored one, or an error that explains why there is none. */
 import type { FastifyReply } from "fastify";
 import { type ProblemCode, problem, type ProblemExtras } from "../api/problem.ts";
+import { quoteScope, splitScope } from "../core/scope.ts";
 import { shouldRetryHeaders } from "../api/sdk-error.ts";
 import { sanitizeForDisplay } from "../api/text.ts";
 import { type EffectState, isDecided } from "../core/effect.ts";
@@ -44,7 +45,7 @@ const effectError = (
   code: ProblemCode,
   detail: string,
   extras: ProblemExtras = {},
-) => new ProblemError(problem(code, `${resource} ${name}/${id} ${detail}`, { resource, ...extras }));
+) => new ProblemError(problem(code, `${quoteScope(resource)} ${name}/${id} ${detail}`, { resource: splitScope(resource).resource, ...extras }));
 
 const describeCause = (sent: Sent | undefined, kept: StoredResponse | undefined): string => {
   if (kept === undefined)
@@ -73,7 +74,7 @@ const unknownError = (
   return effectError(
     run,
     "effect_unknown",
-    `has an unknown outcome: ${describeCause(sent, kept)}: ${retry}look up key ${key} at the provider; see fenceline effects show ${run.resource} ${run.name}/${run.id}`,
+    `has an unknown outcome: ${describeCause(sent, kept)}: ${retry}look up key ${key} at the provider; see fenceline effects show ${quoteScope(run.resource)} ${run.name}/${run.id}`,
     isFinal ? {} : { retryAfterMs: Number(seconds) * 1000 },
   );
 };

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply } from "fastify";
 import { problem } from "../api/problem.ts";
+import { scopeOf } from "../core/scope.ts";
 import { differingScope, type Effect } from "../core/effect.ts";
 import { type Answer, type Ledger, OutcomeUnknown } from "../ledger/port.ts";
 import { toLedgerRejection } from "../ledger/refusal.ts";
@@ -20,7 +21,7 @@ import { derivedKey, headerKey, isGeneratedKey, missingKey, readScope } from "./
 import { sendStream } from "./pass.ts";
 import type { Probes } from "./probe.ts";
 import type { RouteSettings } from "./profiles.ts";
-import { readEffect, requestHeaders, shortName } from "./request.ts";
+import { readEffect, readLockKey, requestHeaders, shortName } from "./request.ts";
 import { type StreamedResponse, parseStoredResponse } from "./response.ts";
 import { leavesUnknown, type Sent, sendOnce, storedAnswer } from "./send.ts";
 import type { Upstreams } from "./upstream.ts";
@@ -65,9 +66,9 @@ const resolveEffectId = async (
   { ledger }: EffectDeps,
   { admitted, route, fields }: WriteRequest,
   raw: IncomingMessage,
-  name: string,
+  { resource, name }: Pick<Run, "resource" | "name">,
 ): Promise<string | undefined> => {
-  const { resource, profile, spec } = admitted;
+  const { profile, spec } = admitted;
   const { keyFrom = [], idempotency = spec.idempotency } = route;
   const given = headerKey(raw, "idempotency-key") ?? headerKey(raw, profile.keyHeader);
   if (given !== undefined) {
@@ -87,9 +88,10 @@ const buildRun = async (
   signal: AbortSignal,
 ): Promise<Run & { hasKey: boolean }> => {
   const { admitted, route, body } = write;
-  const { resource, spec, profile, target } = admitted;
+  const { spec, profile, target } = admitted;
+  const resource = scopeOf(admitted.resource, readLockKey(raw));
   const { token, name, again, waitMs, fields } = readEffect(raw, target.path);
-  const id = await resolveEffectId(deps, write, raw, name);
+  const id = await resolveEffectId(deps, write, raw, { resource, name });
   return {
     resource,
     name,

@@ -1,12 +1,13 @@
 /**
  * The ledger's HTTP API, used by `fenceline effects`: `…/resources/{name}/effects`, `…/effects/{effect}/{id}`, and
- * `POST …/reconcile` and `…/probe` on a single effect.
+ * `POST …/reconcile` and `…/probe` on a single effect. `?key=` selects one key of a keyed resource.
  */
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import { paths } from "../api/http.ts";
 import { problem } from "../api/problem.ts";
-import { parse, displayText } from "../api/text.ts";
+import { parse, displayText, keyText } from "../api/text.ts";
+import { quoteScope, scopeOf } from "../core/scope.ts";
 import { type EffectName, type Ledger, type LedgerEntry, withExpiredClaim } from "../ledger/port.ts";
 import { effectRecord, outcomes } from "../ledger/record.ts";
 import { isPermissionDenied } from "../ledger/refusal.ts";
@@ -17,6 +18,7 @@ import type { Target } from "./request.ts";
 import type { UpstreamHeaders } from "./upstream.ts";
 
 const states = ["unknown", "open", "all"] as const;
+const keyRequest = z.object({ key: keyText.optional() });
 const listRequest = z.object({ state: z.enum(states).default("open") });
 const reconcileRequest = z.strictObject({
   outcome: z.enum(outcomes),
@@ -59,6 +61,9 @@ const read = <T>(schema: z.ZodType<T>, value: unknown): T => {
   throw new ProblemError(problem("invalid_request", message, { field }));
 };
 
+const readLedgerScope = ({ query }: FastifyRequest, { namespace, name }: Target["resource"]): string =>
+  scopeOf(`${namespace}/${name}`, read(keyRequest, query).key);
+
 export const addLedgerRoutes = (
   app: HttpsApp,
   { ledger, authorize, probeEffect: look }: LedgerRouteDeps,
@@ -76,25 +81,23 @@ export const addLedgerRoutes = (
 
   const find = async (
     request: FastifyRequest,
-    { namespace, name }: Target["resource"],
+    target: Target["resource"],
   ): Promise<LedgerEntry> => {
     const { effect = "", id = "" } = request.params as Record<string, string>;
-    const resource = `${namespace}/${name}`;
+    const resource = readLedgerScope(request, target);
     const entry = await ledger.read({ resource, name: effect, id });
     if (entry !== undefined) return entry;
     throw new ProblemError(
-      problem("unknown_effect", `${resource} has no effect ${effect}/${id}: nothing was ever sent under it`),
+      problem("unknown_effect", `${quoteScope(resource)} has no effect ${effect}/${id}: nothing was ever sent under it`),
     );
   };
 
   const path = `${paths.resource(":namespace", ":name")}/effects`;
 
   app.get(path, async (request) => {
-    const {
-      resource: { namespace, name },
-    } = await allowed(request, "get");
+    const { resource } = await allowed(request, "get");
     const { state } = read(listRequest, request.query);
-    const entries = await ledger.list({ resource: `${namespace}/${name}`, open: state !== "all" });
+    const entries = await ledger.list({ resource: readLedgerScope(request, resource), open: state !== "all" });
     const items =
       state === "unknown" ? entries.filter((entry) => withExpiredClaim(entry).state === state) : entries;
     return { items: items.map(effectRecord) };

@@ -2,6 +2,7 @@
 import { hash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { problem } from "../api/problem.ts";
+import { isLockKey, keyRequirement } from "../core/lock-key.ts";
 import { nameText, namespaceText, tokenCodec } from "../api/text.ts";
 import type { Token } from "../core/token.ts";
 import { ProblemError } from "../runtime/http/server.ts";
@@ -111,6 +112,23 @@ export const shortName = (name: string): string => {
 /** `POST:v1:charges`, so that one key on two routes is two effects. Names have no slash. */
 const routeName = (method: string, path: string): string =>
   shortName(method + normalizePath(path).replaceAll(":", "%3A").replaceAll("/", ":"));
+
+const percentDecode = (text: string): string | undefined => {
+  try {
+    return /^[ -~]*$/.test(text) ? decodeURIComponent(text) : undefined;
+  } catch {
+    return undefined;
+  }
+};
+
+/** The key that the token was granted for, if the resource has keys. */
+export const readLockKey = (request: IncomingMessage): string | undefined => {
+  const header = singleHeader(request, "fenceline-key");
+  if (header === undefined) return undefined;
+  const key = percentDecode(header);
+  if (isLockKey(key)) return key;
+  throw invalid(`Fenceline-Key: give ${keyRequirement}, percent-encoded`, "fenceline-key");
+};
 
 export const readEffect = (request: IncomingMessage, path: string): EffectRequest => {
   const offered = singleHeader(request, "fencing-token");

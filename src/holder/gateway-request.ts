@@ -17,6 +17,7 @@ import {
 export interface GatewayGrant {
   /** `namespace/name`. */
   readonly resource: string;
+  readonly key?: string | undefined;
   readonly token: bigint;
   /** Whether the lease was lost or released. */
   isOver(): boolean;
@@ -90,6 +91,7 @@ export const sendToGateway = async (
       "fenceline-authorization": `Bearer ${bearer}`,
       "fenceline-base-url": baseUrl,
       "fencing-token": token,
+      ...(grant.key !== undefined && { "fenceline-key": encodeURIComponent(grant.key) }),
     };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = httpsRequest(

@@ -1,4 +1,5 @@
 import { decide, type Effect } from "../core/effect.ts";
+import { isInScope } from "../core/scope.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
 import type { Clock } from "../runtime/clock.ts";
@@ -84,7 +85,7 @@ export const makeMemoryLedger = (
     },
     list: async ({ resource, open }) =>
       [...rows.values()]
-        .filter((row) => (resource === undefined || row.resource === resource) && (!open || isOpen(row)))
+        .filter((row) => (resource === undefined || isInScope(row.resource, resource)) && (!open || isOpen(row)))
         .toReversed()
         .slice(0, maxListedEffects)
         .map(toEntry),

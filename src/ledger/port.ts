@@ -4,7 +4,7 @@ import type { Token } from "../core/token.ts";
 
 /** The stable identity of an operation. It includes no attempt, token, time or content. */
 export interface EffectName {
-  /** `namespace/name` of the fenced resource. */
+  /** `namespace/name` of the fenced resource, or `namespace/name/KEY` for one of its keys. */
   resource: string;
   /** The kind of operation, such as `charge`. */
   name: string;
@@ -76,7 +76,7 @@ export interface Ledger {
   claim(write: Omit<Write, "expected">): Promise<LedgerEntry>;
   /** Returns the new version, or undefined on a version conflict. */
   write(write: Write): Promise<bigint | undefined>;
-  /** Lists up to 1,000 effects, newest first. `open` selects those without a known outcome. */
+  /** Lists up to 1,000 effects, newest first. A resource includes its keys. `open` selects those without a known outcome. */
   list(filter: { resource?: string | undefined; open: boolean }): Promise<LedgerEntry[]>;
   /** Returns false if the effect is not unknown (see {@link withExpiredClaim}) or has changed since it was read. */
   decide(entry: LedgerEntry, decision: Omit<Decision, "by" | "at">): Promise<boolean>;

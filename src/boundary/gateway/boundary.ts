@@ -27,6 +27,12 @@ const evictAfterMs = 1_000;
 /** Keeps blocked advances from using all connections to the database. */
 const maxWaitingAdvances = 2;
 
+/** Undefined if no token is stale yet. With keys, only 0 is stale for every key. */
+const offerStaleToken = async (boundary: Boundary, granted: Token, signal?: AbortSignal) => {
+  if (boundary.keys !== undefined) return boundary.keys.advance("probe", noToken, "nobody/0", signal);
+  return granted === noToken ? undefined : boundary.advance((granted - 1n) as Token, "nobody/0", signal);
+};
+
 /** The high-water mark is created on the first check of a resource, and raised before each grant is returned. */
 export const makeGatewayDriver = ({
   database,
@@ -35,7 +41,7 @@ export const makeGatewayDriver = ({
   onEvicted,
 }: GatewayDriverDeps): BoundaryDriver => {
   const waiting = makeLimiter(maxWaitingAdvances);
-  return async ({ namespace, name, boundary: { advance } }) => {
+  return async ({ namespace, name, keys, boundary: { advance } }) => {
     const resource = `${namespace}/${name}`;
     let through: string;
     try {
@@ -67,6 +73,7 @@ export const makeGatewayDriver = ({
       evictAfterMs,
       ...(onEvicted !== undefined && { onEvicted }),
       wanted: { mode: "Hold", advance, tables: [] },
+      keyed: keys !== undefined,
       install,
     });
     /** Probes the ledger with a stale token. A working ledger rejects it and changes nothing. */
@@ -75,12 +82,9 @@ export const makeGatewayDriver = ({
       if (marks.outcome === "unknown") return marks;
       if (marks.outcome !== "ok")
         return { outcome: "open", message: `${resource} is not registered in the ledger` };
-      const older =
-        marks.granted === noToken
-          ? undefined
-          : await boundary.advance((marks.granted - 1n) as Token, "nobody/0", signal);
+      const older = await offerStaleToken(boundary, marks.granted, signal);
       if (older?.outcome === "unknown") return older;
-      if (older !== undefined && older.outcome !== "refused" && older.outcome !== "closed")
+      if (older !== undefined && !["refused", "below_floor", "closed"].includes(older.outcome))
         return { outcome: "open", message: "the ledger accepted a stale token" };
       // Not Fenced, because a request in flight to the provider cannot be recalled.
       return { outcome: "proven", guarantee: "Idempotent" };

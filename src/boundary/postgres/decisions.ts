@@ -16,6 +16,7 @@ const row = z.object({
     state: z.enum(["succeeded", "rejected", "compensated"]),
     by: z.string(),
     reason: z.string(),
+    key: z.string().exactOptional(),
   }),
 });
 

@@ -102,6 +102,7 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
       evictAfterMs,
       onEvicted: () => metrics.evictionsTotal.inc(),
       wanted,
+      keyed: resource.keys !== undefined,
       ...(admin !== undefined && {
         install: (signal?: AbortSignal) =>
           install(resource, admin, { ...wanted, resource: key, issuer: user }, signal),

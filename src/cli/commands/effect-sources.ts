@@ -1,5 +1,6 @@
 /** Where `fenceline effects` finds a ledger: in a database, in `fenceline dev`, or behind the gateway of a cluster. */
 import { paths } from "../../api/http.ts";
+import { splitScope } from "../../core/scope.ts";
 import { gatewayService } from "../../api/names.ts";
 import { decide } from "../../core/effect.ts";
 import { fencedResourceKind } from "../../kube/kinds.ts";
@@ -36,13 +37,15 @@ const databaseSource = (ledger: Ledger): EffectSource => ({
   },
 });
 
-const effectsPath = (resource: string): string => {
+const effectsPath = (scope: string, suffix: string, parameters: Record<string, string> = {}): string => {
+  const { resource, key } = splitScope(scope);
   const [namespace = "", name = ""] = resource.split("/");
-  return `${paths.resource(namespace, name)}/effects`;
+  const query = new URLSearchParams({ ...parameters, ...(key !== undefined && { key }) }).toString();
+  return `${paths.resource(namespace, name)}/effects${suffix}${query && `?${query}`}`;
 };
 
-export const effectPath = ({ resource, name, id }: EffectName): string =>
-  `${effectsPath(resource)}/${encodeURIComponent(name)}/${encodeURIComponent(id)}`;
+export const effectPath = ({ resource, name, id }: EffectName, action: "" | "/reconcile" | "/probe" = ""): string =>
+  effectsPath(resource, `/${encodeURIComponent(name)}/${encodeURIComponent(id)}${action}`);
 
 export const read = (answer: JsonResponse): unknown => {
   if (answer.status === 200) return answer.body;
@@ -60,7 +63,7 @@ const overHttp = (send: SendJson): Omit<EffectSource, "list"> => ({
   },
   async decide(name, { state: outcome, reason }) {
     const body = { outcome, reason };
-    const answer = await send({ method: "POST", path: `${effectPath(name)}/reconcile`, body });
+    const answer = await send({ method: "POST", path: effectPath(name, "/reconcile"), body });
     return codeOf(answer) !== "effect_ended" && (read(answer) as EffectRecord).state === outcome;
   },
 });
@@ -139,12 +142,12 @@ const gatewayResources = async (
 
 const gatewaySource = (send: SendJson, resources: readonly string[]): EffectSource => ({
   ...overHttp(send),
-  async list(_resource, all) {
+  async list(scope, all) {
     const items: EffectRecord[] = [];
-    for (const resource of resources) {
+    for (const resource of scope === undefined ? resources : [scope]) {
       const answer = await send({
         method: "GET",
-        path: `${effectsPath(resource)}?state=${all ? "all" : "open"}`,
+        path: effectsPath(resource, "", { state: all ? "all" : "open" }),
       });
       items.push(...(read(answer) as { items: EffectRecord[] }).items);
     }

@@ -1,5 +1,6 @@
 /** `fenceline effects`: inspect and resolve external side effects. */
 import type { EffectState } from "../../core/effect.ts";
+import { quoteScope, splitScope } from "../../core/scope.ts";
 import { type EffectName, maxListedEffects } from "../../ledger/port.ts";
 import { type EffectRecord, outcomes } from "../../ledger/record.ts";
 import { shellWord } from "../../postgres/sql.ts";
@@ -40,10 +41,10 @@ const wantsJson = ({ output }: EffectFlags): boolean => {
   return output === "json";
 };
 
-/** Accepts `ns/name`, or a bare name together with `-n`. */
+/** Accepts `ns/name`, `ns/name/KEY`, or a bare name together with `-n`. */
 const parseResource = (text: string, { namespace }: Pick<EffectFlags, "namespace">): string => {
   const resource = text.includes("/") || namespace === undefined ? text : `${namespace}/${text}`;
-  if (/^[^/\s]+\/[^/\s]+$/.test(resource)) return resource;
+  if (/^[^/\s]+\/[^/\s]+(\/.+)?$/s.test(resource)) return resource;
   throw new CliError("usage", `${printable(text)} is not a valid resource name: use namespace/name`);
 };
 
@@ -58,14 +59,14 @@ const parseEffectName = (text: string, effect: string, flags: Pick<EffectFlags, 
 
 /** Formats an effect as quoted shell arguments, because its ID can be any text. */
 const formatEffectArgs = ({ resource, name, id }: EffectName): string =>
-  [resource, `${name}/${id}`].map((word) => shellWord(printable(word))).join(" ");
+  `${quoteScope(resource)} ${shellWord(printable(`${name}/${id}`))}`;
 
 const requireEffect = async (effects: EffectSource, name: EffectName): Promise<EffectRecord> => {
   const one = await effects.find(name);
   if (one !== undefined) return one;
   throw new CliError(
     "failed",
-    `${name.resource} has no effect ${name.name}/${name.id}: nothing was ever sent under this name; see fenceline effects list ${name.resource} --all`,
+    `${quoteScope(name.resource)} has no effect ${name.name}/${name.id}: nothing was ever sent under this name; see fenceline effects list ${quoteScope(name.resource)} --all`,
   );
 };
 
@@ -82,7 +83,7 @@ export const list = async (text: string | undefined, flags: EffectFlags, deps: C
     const items = await effects.list(resource, flags.all === true);
     const isEmpty = items.length === 0 && resource !== undefined && !json;
     const all = isEmpty ? await effects.list(undefined, true) : [];
-    return { items, others: new Set(all.map((one) => one.resource)) };
+    return { items, others: new Set(all.map((one) => splitScope(one.resource).resource)) };
   });
   if (json) return void deps.stdout.write(serialize({ items }, "json"));
   if (items.length === 0) {
@@ -90,7 +91,7 @@ export const list = async (text: string | undefined, flags: EffectFlags, deps: C
     // A misspelled resource has no effects, which would look reassuring. List the resources that have some.
     const known = [...others].slice(0, 3).map(printable).join(", ");
     return void deps.stdout.write(
-      resource !== undefined && known !== "" && !others.has(resource)
+      resource !== undefined && known !== "" && !others.has(splitScope(resource).resource)
         ? `no effects recorded${resourceSuffix}; resources with effects include ${known}\n`
         : flags.all === true
           ? `no effects recorded${resourceSuffix}\n`
@@ -169,8 +170,10 @@ export const show = async (
     (outcome) =>
       `fenceline effects reconcile ${formatEffectArgs(name)} --outcome ${outcome} --reason "..."\n`,
   );
+  // Holders of keys have no history.
+  const history = splitScope(name.resource).key === undefined ? `\nwho sent it: fenceline history ${quoteScope(name.resource)}` : "";
   deps.stdout.write(
-    `\nwho sent it: fenceline history ${shellWord(printable(name.resource))}\nthen: ${decisions.join("or:   ")}`,
+    `${history}\nthen: ${decisions.join("or:   ")}`,
   );
 };
 
@@ -195,11 +198,11 @@ export const reconcile = async (
   await withEffects(name.resource, flags, deps, async (effects) => {
     await requireEffect(effects, name);
     if (await effects.decide(name, { state, reason }))
-      return void deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]}\n`);
+      return void deps.stdout.write(`${printable(resource)} ${effect} is ${state}: ${meaning[state]}\n`);
     const now = await requireEffect(effects, name);
     throw new CliError(
       "failed",
-      `${resource} ${effect} is ${now.state}, not unknown: there is nothing to reconcile`,
+      `${printable(resource)} ${effect} is ${now.state}, not unknown: there is nothing to reconcile`,
     );
   });
 };
@@ -217,8 +220,8 @@ export const probe = async (
     authorizationFile === undefined ? undefined : fileText("--authorization-file", authorizationFile).trim();
   const body = { headers: authorization === undefined ? {} : { authorization } };
   const answer = await withGateway(flags, name.resource, deps, (send) =>
-    send({ method: "POST", path: `${effectPath(name)}/probe`, body }),
+    send({ method: "POST", path: effectPath(name, "/probe"), body }),
   );
   const { state, said } = read(answer) as EffectRecord & { said: string };
-  deps.stdout.write(`${resource} ${effect} is ${state}: ${meaning[state]} (${printable(said)})\n`);
+  deps.stdout.write(`${printable(resource)} ${effect} is ${state}: ${meaning[state]} (${printable(said)})\n`);
 };

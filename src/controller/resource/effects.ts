@@ -1,4 +1,5 @@
 import type { BoundarySnapshot } from "./boundary-read.ts";
+import { describeLock } from "../../core/lock-key.ts";
 import type { ReconcileContext } from "./context.ts";
 
 /** Counts side effects with an unknown outcome. Returns the previous count if the boundary was not checked. */
@@ -19,7 +20,7 @@ export const countUnknownEffects = async (
       ...memory.pendingEvents,
       {
         reason: "EffectReconciled",
-        note: `${name}/${id} was reconciled as ${decision.state} by ${decision.by}: ${decision.reason}`,
+        note: `${describeLock(`${name}/${id}`, decision.key)} was reconciled as ${decision.state} by ${decision.by}: ${decision.reason}`,
       },
     ];
   deps.metrics.reconciliationPending.inc(now - memory.unknownEffects);

@@ -22,3 +22,9 @@ export const evict = (resource: string, gate?: number): Statement<Blocker> => ({
   ),
   row: blocker,
 });
+
+/** The same for one key. */
+export const evictKey = (resource: string, key: string): Statement<Blocker> => ({
+  text: sql`select * from fenceline.evict_key(${resource}, ${key})`,
+  row: blocker,
+});

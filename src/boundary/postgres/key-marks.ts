@@ -1,0 +1,30 @@
+/** The high-water marks of a keyed resource in PostgreSQL. */
+import { noToken } from "../../core/token.ts";
+import { evictKey } from "../../postgres/statements/evict.ts";
+import { advanceKey, listKeyMarks, removeKeys, reopenKeys } from "../../postgres/statements/key-marks.ts";
+import type { KeyAdvance, KeyMarks } from "../port.ts";
+import { type MarkDeps, runAdvance, runReopen } from "./mark-changes.ts";
+
+export const makePostgresKeyMarks = (deps: MarkDeps): KeyMarks => {
+  const { database, resource, issuer } = deps;
+  return {
+    advance: (key, token, holder, signal) =>
+      runAdvance<KeyAdvance>(deps, {
+        async advance(options) {
+          const [row] = await database.run(advanceKey(resource, { key, token }, holder, issuer), options);
+          const floor = row?.floor ?? undefined;
+          return floor === undefined ? { outcome: "ok" } : { outcome: "below_floor", floor };
+        },
+        evict: (options) => database.run(evictKey(resource, key), options),
+      }, signal),
+    list: (signal) => database.run(listKeyMarks(resource), { signal }),
+    async remove(marks, signal) {
+      await database.run(removeKeys(resource, marks, noToken, issuer), { signal });
+    },
+    async raiseFloor(floor, signal) {
+      await database.run(removeKeys(resource, [], floor, issuer), { signal });
+    },
+    reopen: (floor, held, closing, signal) =>
+      runReopen(deps, reopenKeys(resource, floor, held, closing, issuer), signal),
+  };
+};

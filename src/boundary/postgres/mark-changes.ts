@@ -1,0 +1,154 @@
+/**
+ * Runs the statements that advance and reopen a high-water mark, of a resource or of a key.
+ *
+ * A blocked advance returns its connection to the pool and retries in one of two wait slots. After a timeout it
+ * terminates the blocking sessions. This keeps one blocked resource from delaying the others.
+ */
+import { noToken, parseToken } from "../../core/token.ts";
+import type { Database, RunOptions } from "../../postgres/database.ts";
+import { DatabaseError } from "../../postgres/errors.ts";
+import type { Statement } from "../../postgres/sql.ts";
+import type { Blocker } from "../../postgres/statements/evict.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Limiter } from "../../runtime/limiter.ts";
+import type { Advance } from "../port.ts";
+
+export interface MarkDeps {
+  database: Pick<Database, "run">;
+  /** The two wait slots for blocked advances, shared by all resources in a database. */
+  waiting: Limiter;
+  /** `namespace/name`. */
+  resource: string;
+  /** Identity of this cluster. */
+  issuer: string;
+  clock: Pick<Clock, "mono" | "sleep" | "timer">;
+  /** Sessions that block an advance for this long are terminated. The advance times out 1 s later. */
+  evictAfterMs: number;
+  /** Called for each terminated session. */
+  onEvicted?: (pid: number) => void;
+}
+
+interface AdvanceSteps<Result> {
+  advance: (options: RunOptions) => Promise<Result>;
+  /** Terminates the sessions that block `advance`. */
+  evict: (options: RunOptions) => Promise<Blocker[]>;
+}
+
+/** Lock timeout for an advance that has no wait slot. */
+const quickLockTimeoutMs = 200;
+/** The server is considered unreachable after this long without a response. */
+const responseTimeoutMs = 3_000;
+const graceMs = 1000;
+const evictIntervalMs = 100;
+
+const asString = (value: unknown): string => (typeof value === "string" ? value : "");
+
+/** Maps a guard rejection to its outcome. Any other database error is `unknown`. */
+const classifyError = (error: unknown): Advance => {
+  if (!(error instanceof DatabaseError)) throw error;
+  switch (error.sqlstate) {
+    case "FNC01":
+      return { outcome: "refused", mark: parseToken(asString(error.detail["accepted"])) ?? noToken };
+    case "FNC06":
+      return { outcome: "issuer_mismatch", issuer: asString(error.detail["issuer"]) };
+    case "FNC07":
+      return { outcome: "closed", closing: asString(error.detail["closing"]) };
+    default:
+      return { outcome: "unknown", message: error.message };
+  }
+};
+
+const isBusy = (error: unknown): boolean =>
+  error instanceof DatabaseError && ["55P03", "40001", "40P01"].includes(error.sqlstate ?? "");
+
+const describeRemainingBlockers = (blockers: readonly Blocker[]): string =>
+  blockers
+    .filter(({ ended }) => !ended)
+    .map(({ pid, prepared }) =>
+      pid === 0
+        ? `the prepared transaction ${prepared ?? "(name unknown)"}`
+        : `session ${pid}, which only a superuser can terminate`,
+    )
+    .join(", ");
+
+const aborted: Advance = { outcome: "unknown", message: "the request was aborted" };
+
+/** Waits for the blocking sessions, and terminates them after `delayMs`. */
+const advanceBlocked = async <Result>(
+  { clock, onEvicted }: MarkDeps,
+  { advance, evict }: AdvanceSteps<Result>,
+  delayMs: number,
+  signal?: AbortSignal,
+): Promise<Result | Advance> => {
+  let left: readonly Blocker[] = [];
+  const done = new AbortController();
+  // A session that is slow to exit is terminated repeatedly, but counted once.
+  const counted = new Set<number>();
+  const watch = async () => {
+    await clock.sleep(delayMs, done.signal);
+    for (;;) {
+      // Not aborted when the advance succeeds, so that every terminated session is counted.
+      left = await evict({ urgent: true, withinMs: graceMs });
+      for (const { pid, ended } of left)
+        if (ended && !counted.has(pid)) {
+          counted.add(pid);
+          onEvicted?.(pid);
+        }
+      await clock.sleep(evictIntervalMs, done.signal);
+    }
+  };
+  const watching = watch().catch(() => undefined);
+  try {
+    const lockMs = Math.ceil(delayMs + graceMs);
+    return await advance({ lockMs, withinMs: lockMs + 500, signal });
+  } catch (error) {
+    const outcome = classifyError(error);
+    const who = describeRemainingBlockers(left);
+    if (outcome.outcome === "unknown" && who !== "")
+      return { outcome: "unknown", message: `${outcome.message}; blocked by ${who}` };
+    return outcome;
+  } finally {
+    done.abort();
+    await watching;
+  }
+};
+
+export const runAdvance = async <Result>(
+  deps: MarkDeps,
+  steps: AdvanceSteps<Result>,
+  signal?: AbortSignal,
+): Promise<Result | Advance> => {
+  const { clock, waiting, evictAfterMs } = deps;
+  try {
+    return await steps.advance({ lockMs: quickLockTimeoutMs, withinMs: responseTimeoutMs, signal });
+  } catch (error) {
+    if (signal?.aborted) return aborted;
+    if (!isBusy(error)) return classifyError(error);
+  }
+  // The wait for a slot counts, or a paused worker with many keys would cost the full delay for each.
+  const evictAt = clock.mono() - quickLockTimeoutMs + evictAfterMs;
+  let releaseSlot: (() => void) | undefined;
+  try {
+    releaseSlot = await waiting.take(signal);
+    return await advanceBlocked(deps, steps, Math.max(evictIntervalMs, evictAt - clock.mono()), signal);
+  } catch (error) {
+    if (signal?.aborted) return aborted;
+    throw error;
+  } finally {
+    releaseSlot?.();
+  }
+};
+
+export const runReopen = async (
+  { database }: MarkDeps,
+  statement: Statement<{ opened: boolean }>,
+  signal?: AbortSignal,
+): Promise<Advance> => {
+  try {
+    const [row] = await database.run(statement, { signal });
+    if (row?.opened === true) return { outcome: "ok" };
+    return { outcome: "unknown", message: "the boundary is already open or has a new closing id" };
+  } catch (error) {
+    return signal?.aborted && !(error instanceof DatabaseError) ? aborted : classifyError(error);
+  }
+};

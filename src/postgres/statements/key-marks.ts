@@ -1,0 +1,61 @@
+/** The issuer's statements for keyed resources. Changes fail with FNC03 for an unknown resource, or with FNC06. */
+import { z } from "zod";
+import type { HolderId } from "../../core/lease.ts";
+import type { Token } from "../../core/token.ts";
+import { sql, type Statement } from "../sql.ts";
+
+/** Unlike a granted token, a floor can be 0. */
+const tokenColumn = z.string().transform((text) => BigInt(text) as Token);
+
+interface KeyRow {
+  key: string;
+  token: Token;
+}
+
+const toJson = (rows: readonly KeyRow[]): string =>
+  JSON.stringify(rows.map((row) => ({ ...row, token: String(row.token) })));
+
+/** `floor` is set if it rejected the token. Fails with FNC01, FNC07, or 55P03 on a lock timeout. */
+export const advanceKey = (
+  resource: string,
+  { key, token }: KeyRow,
+  holder: HolderId,
+  issuer: string,
+): Statement<{ floor: Token | null }> => ({
+  text: sql`select fenceline.advance_key(${resource}, ${key}, ${token}, ${holder}, ${issuer})::text as floor`,
+  row: z.object({ floor: tokenColumn.nullable() }),
+});
+
+/** The highest token of any key, and the closing id of the keys. An unknown resource has no row. */
+export const keyState = (resource: string): Statement<{ granted: Token; closing: string | null }> => ({
+  text: sql`select granted::text, closing from fenceline.key_state(${resource})`,
+  row: z.object({ granted: tokenColumn, closing: z.string().nullable() }),
+});
+
+export const listKeyMarks = (resource: string): Statement<KeyRow> => ({
+  text: sql`select key, granted::text as token from fenceline.key_marks(${resource})`,
+  row: z.object({ key: z.string(), token: tokenColumn }),
+});
+
+/** Deletes the marks that are unchanged and unused, and raises the floor to their tokens and to `floor`. */
+export const removeKeys = (
+  resource: string,
+  marks: readonly KeyRow[],
+  floor: Token,
+  issuer: string,
+): Statement<unknown> => ({
+  text: sql`select fenceline.remove_keys(${resource}, ${toJson(marks)}, ${floor}, ${issuer})`,
+  row: z.unknown(),
+});
+
+/** `opened` is false if the keys are already open or have another closing id. */
+export const reopenKeys = (
+  resource: string,
+  floor: Token,
+  held: readonly (KeyRow & { holder: HolderId })[],
+  closing: string,
+  issuer: string,
+): Statement<{ opened: boolean }> => ({
+  text: sql`select fenceline.reopen_keys(${resource}, ${floor}, ${toJson(held)}, ${closing}, ${issuer}) as opened`,
+  row: z.object({ opened: z.boolean() }),
+});

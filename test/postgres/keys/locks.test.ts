@@ -1,0 +1,113 @@
+/** Advances, cleanup and reopening of keys while transactions are open. */
+import type { Client } from "pg";
+import { expect, test } from "vitest";
+import type { Token } from "../../../src/core/token.ts";
+import { advanceKey, removeKeys } from "../../../src/postgres/statements/key-marks.ts";
+import { startDatabase } from "../../support/postgres/file.ts";
+import { keyedTable } from "../../support/postgres/keyed.ts";
+import { issuerName, stateOf } from "../../support/postgres/world.ts";
+
+const { db } = await startDatabase({ settings: { max_prepared_transactions: "1" } });
+const issuer = db.open();
+const token = (value: number) => BigInt(value) as Token;
+const mark = (key: string, value: number) => ({ key, token: token(value) });
+
+const pidOf = async (client: Client): Promise<number> => (await client.query("select pg_backend_pid() as pid")).rows[0].pid;
+
+const begin = async (text: string, role: "worker" | "issuer" = "worker") => {
+  const client = await db.as(role);
+  await client.query(`begin; ${text}`);
+  return client;
+};
+
+const untilBlocked = () =>
+  expect.poll(async () => (await db.admin.query("select from pg_locks where not granted")).rowCount).toBe(1);
+
+test("a grant evicts the paused holder of its key, and not the holder of a key with the same hash", async () => {
+  const { under, grant, evicted, table } = await keyedTable(db, issuer, "create table @ (id text)");
+  const [a, b] = ["shop/tenant-124489", "shop/tenant-147759"];
+  expect((await db.admin.query("select where hashtext($1) = hashtext($2)", [a, b])).rowCount).toBe(1);
+  await grant(a, 13);
+  await grant(b, 14);
+  const pid = await pidOf(await begin(under({ [a]: 13 }, `insert into @ values ('${a}')`)));
+  const other = await begin(under({ [b]: 14 }, `insert into @ values ('${b}')`));
+  await expect.poll(() => grant(a, 15)).toEqual({ outcome: "ok" });
+  await other.query("commit");
+  expect(new Set(evicted)).toEqual(new Set([pid]));
+  expect((await other.query(`select id from ${table}`)).rows).toEqual([{ id: b }]);
+});
+
+test("draws another gate when the first one is taken", async () => {
+  const { grant, keys, resource } = await keyedTable(db, issuer);
+  await db.admin.query(`create sequence gates; grant usage on gates to public;
+    alter table fenceline.key_mark alter gate set default nextval('gates') / 3`);
+  for (const n of [13, 14, 15]) expect(await grant(`k${n}`, n)).toEqual({ outcome: "ok" });
+  expect(await keys.list()).toHaveLength(5);
+  await db.admin.query("update fenceline.key_floor set home = null where resource = $1", [resource]);
+  const held = [21, 22, 23, 24].map((n) => ({ ...mark(`k${n}`, n), holder: "pod:a/1" as const }));
+  expect(await keys.reopen(token(30), held, "unissued")).toEqual({ outcome: "ok" });
+  expect(await keys.list()).toHaveLength(4);
+});
+
+test("a late or repeated advance, cleanup and the probe leave an open transaction alone", async () => {
+  const { under, grant, keys, boundary } = await keyedTable(db, issuer);
+  const holder = await begin(under({ 1: 11 }, "delete from @ where id = 1"));
+  expect(await grant("1", 11)).toEqual({ outcome: "ok" });
+  expect(await grant("1", 10)).toEqual({ outcome: "refused", mark: 11n });
+  await keys.remove(await keys.list());
+  expect(await boundary.verify()).toMatchObject({ outcome: "proven" });
+  expect(await keys.list()).toEqual([mark("1", 11)]);
+  expect((await holder.query("commit")).command).toBe("COMMIT");
+});
+
+test("a writer queued behind an advance is rejected", async () => {
+  const { under, resource } = await keyedTable(db, issuer);
+  const advance = await begin(advanceKey(resource, mark("1", 13), "pod:b/1", issuerName).text, "issuer");
+  const write = stateOf((await db.as("worker")).query(under({ 1: 11 }, "delete from @ where id = 1")));
+  await untilBlocked();
+  await advance.query("commit");
+  expect(await write).toBe("FNC01");
+});
+
+test.each(["advanced", "removed"])("an old snapshot cannot use a mark that was %s", async (change) => {
+  const { under, grant, keys } = await keyedTable(db, issuer);
+  const stale = await begin("set transaction isolation level repeatable read; select 1");
+  await (change === "advanced" ? grant("1", 13) : keys.remove([mark("1", 11)]));
+  expect(await stateOf(stale.query(under({ 1: 11 })))).toBe("40001");
+});
+
+test.each(["1", "new"])("an advance of key %s sees the floor of a concurrent cleanup", async (key) => {
+  const { resource } = await keyedTable(db, issuer);
+  const cleanup = await begin(removeKeys(resource, [mark("1", 11)], token(20), issuerName).text, "issuer");
+  const advance = issuer.run(advanceKey(resource, mark(key, 13), "pod:b/1", issuerName));
+  await untilBlocked();
+  await cleanup.query("commit");
+  expect(await advance).toEqual([{ floor: 20n }]);
+});
+
+test("raising the floor waits for an advance that has passed it", async () => {
+  const { resource, keys } = await keyedTable(db, issuer);
+  const advance = await begin(advanceKey(resource, mark("3", 13), "pod:b/1", issuerName).text, "issuer");
+  const listed = keys.raiseFloor(token(20)).then(() => keys.list());
+  await untilBlocked();
+  await advance.query("commit");
+  expect(await listed).toContainEqual(mark("3", 13));
+});
+
+test("names a prepared transaction that blocks a key", async () => {
+  const { under, grant } = await keyedTable(db, issuer);
+  const holder = await begin(under({ 1: 11 }, "prepare transaction 'stuck'"));
+  await expect
+    .poll(() => grant("1", 13))
+    .toEqual({ outcome: "unknown", message: expect.stringContaining("the prepared transaction stuck") });
+  await holder.query("rollback prepared 'stuck'");
+});
+
+test("only the resource's issuer changes key marks", async () => {
+  const { resource, grant, keys } = await keyedTable(db, issuer);
+  const worker = await db.as("worker");
+  expect(await stateOf(worker.query(advanceKey(resource, mark("1", 99), "pod:b/1", issuerName).text))).toBe("42501");
+  await db.admin.query("select fenceline.take_over($1, 'cluster-2', 'moved')", [resource]);
+  expect(await grant("1", 13)).toEqual({ outcome: "issuer_mismatch", issuer: "cluster-2" });
+  await expect(keys.remove([mark("1", 11)])).rejects.toMatchObject({ sqlstate: "FNC06" });
+});
