@@ -95,12 +95,18 @@ spec:
                 - rule: has(self.keys) == has(oldSelf.keys)
                   message: "cannot be added or removed: stop the holders, delete the FencedResource and create it again"
                   fieldPath: .keys
-                - rule: "!has(self.keys) || self.boundary.type in ['None', 'PostgreSQL']"
-                  message: "is not supported by this boundary type: use None or PostgreSQL, or one FencedResource per key"
+                - rule: "!has(self.keys) || self.boundary.type in ['None', 'PostgreSQL', 'Gateway']"
+                  message: "is not supported by this boundary type: use None or PostgreSQL or Gateway, or one FencedResource per key"
                   fieldPath: .keys
                 - rule: "!has(self.keys) || self.boundary.advance == 'OnGrant'"
                   message: "requires boundary.advance OnGrant: only a grant creates the high-water mark of a key"
                   fieldPath: .keys
+                - rule: "!has(self.keys) || !has(self.boundary.postgresql) || self.boundary.postgresql.mode == 'Hold'"
+                  message: "requires boundary.postgresql.mode Hold: use a checkpoint to apply work once"
+                  fieldPath: .keys
+                - rule: "!has(self.boundary.postgresql) || self.boundary.postgresql.tables.all(t, has(t.keyColumn) == has(self.keys))"
+                  message: keyColumn must be set on every table if spec.keys is set, and on none otherwise
+                  fieldPath: .boundary.postgresql.tables
               type: object
               properties:
                 suspend:

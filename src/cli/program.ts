@@ -371,6 +371,7 @@ const databaseOptions = (
 const guardOptions = (command: Command, description: string): Command =>
   databaseOptions(command.description(description))
     .option("--table <[schema.]table...>", "tables to guard; may be repeated")
+    .option("--key-column <column...>", "column with each row's key, for all tables or once per table")
     .option("--resource <ns/name>", "resource whose fencing token the tables require")
     .option(
       "--mode <mode>",

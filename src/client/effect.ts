@@ -363,7 +363,10 @@ const toOpenEffect = (entry: LedgerEntry): OpenEffect => {
  * for (const { name, id, state } of await openEffects(pool, "shop/orders")) console.log(name, id, state);
  * ```
  */
-export const openEffects = async (database: object, of: string | Pick<Fence, "resource" | "key">): Promise<OpenEffect[]> => {
+export const openEffects = async (
+  database: object,
+  of: string | Pick<Fence, "resource" | "key">,
+): Promise<OpenEffect[]> => {
   const resource = typeof of === "string" ? of : checkedScope(of);
   const entries = await makePostgresLedger(queryableOf(database)).list({ resource, open: true });
   return entries.map(toOpenEffect);

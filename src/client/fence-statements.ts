@@ -53,7 +53,11 @@ export const enterSql = (entries: readonly CheckedFence[]): string => {
   return `select ${calls.join(entries.some(({ key }) => key !== undefined) ? " and " : ", ")}`;
 };
 
-export const saveCheckpointSql = (entries: readonly CheckedFence[], checkpoint: unknown, name: string): string => {
+export const saveCheckpointSql = (
+  entries: readonly CheckedFence[],
+  checkpoint: unknown,
+  name: string,
+): string => {
   const json = JSON.stringify(checkpoint);
   if (json === undefined) throw new TypeError(`a checkpoint must be JSON, not a ${typeof checkpoint}`);
   if (entries.length === 0) throw new TypeError("a checkpoint requires at least one fence");
@@ -61,4 +65,3 @@ export const saveCheckpointSql = (entries: readonly CheckedFence[], checkpoint: 
     `fenceline.save_checkpoint(${literal(scope)}, ${literal(json)}, ${literal(name)})`;
   return `select ${entries.map(save).join(" and ")}`;
 };
-

@@ -11,7 +11,14 @@
 import type { Client, Pool, PoolClient } from "pg";
 import { FencelineError } from "../core/error.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
-import { type CheckedFence, checkFence, checkFences, enterSql, type Fence, saveCheckpointSql } from "./fence-statements.ts";
+import {
+  type CheckedFence,
+  checkFence,
+  checkFences,
+  enterSql,
+  type Fence,
+  saveCheckpointSql,
+} from "./fence-statements.ts";
 import {
   type TransactionLibrary,
   libraryOf,

@@ -36,7 +36,10 @@ export class FenceRefusal extends FencelineError {
   constructor(code: RefusalCode, detail: Detail, hint: string, cause: unknown) {
     const { resource, key, offered, accepted } = detail;
     const tokens = offered === undefined ? "" : `: token ${offered}, high-water mark ${accepted ?? "?"}`;
-    super(`${describeLock(resource ?? "the database", key)} rejected the write (${code})${tokens}. ${hint}`.trim(), { cause });
+    super(
+      `${describeLock(resource ?? "the database", key)} rejected the write (${code})${tokens}. ${hint}`.trim(),
+      { cause },
+    );
     this.code = code;
     this.resource = resource;
     this.key = key;
@@ -59,7 +62,12 @@ const parseDetail = (thrown: unknown): Detail => {
   try {
     const found: unknown = JSON.parse(sql.fieldOf(thrown, "detail") ?? "{}");
     const text = (name: string) => sql.fieldOf(found, name);
-    return { resource: text("resource"), key: text("key"), offered: text("offered"), accepted: text("accepted") };
+    return {
+      resource: text("resource"),
+      key: text("key"),
+      offered: text("offered"),
+      accepted: text("accepted"),
+    };
   } catch {
     return {};
   }

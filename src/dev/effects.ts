@@ -12,6 +12,7 @@ import type { AdmissionDeps } from "../gateway/admission.ts";
 import type { Gateway } from "../gateway/http.ts";
 import { addLedgerRoutes } from "../gateway/ledger-routes.ts";
 import type { GatewaySpec } from "../gateway/profiles.ts";
+import { splitScope } from "../core/scope.ts";
 import { makeMemoryLedger } from "../ledger/memory.ts";
 import { type Ledger, type LedgerEntry, withExpiredClaim } from "../ledger/port.ts";
 import { makePostgresLedger } from "../ledger/postgres.ts";
@@ -54,7 +55,10 @@ const openLedger = async ({
 }: DevEffectsOptions): Promise<{ ledger: Ledger; end: () => Promise<void> }> => {
   if (database === undefined || services.size === 0)
     return {
-      ledger: makeMemoryLedger(clock, (resource, token) => scratch.enter(resource, token)),
+      ledger: makeMemoryLedger(clock, (scope, token) => {
+        const { resource, key } = splitScope(scope);
+        scratch.enter(resource, token, key);
+      }),
       end: () => Promise.resolve(),
     };
   const parsed = parseLogin(database);

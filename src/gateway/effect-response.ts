@@ -45,7 +45,13 @@ const effectError = (
   code: ProblemCode,
   detail: string,
   extras: ProblemExtras = {},
-) => new ProblemError(problem(code, `${quoteScope(resource)} ${name}/${id} ${detail}`, { resource: splitScope(resource).resource, ...extras }));
+) =>
+  new ProblemError(
+    problem(code, `${quoteScope(resource)} ${name}/${id} ${detail}`, {
+      resource: splitScope(resource).resource,
+      ...extras,
+    }),
+  );
 
 const describeCause = (sent: Sent | undefined, kept: StoredResponse | undefined): string => {
   if (kept === undefined)

@@ -79,16 +79,16 @@ export const addLedgerRoutes = (
     return { resource, ...who };
   };
 
-  const find = async (
-    request: FastifyRequest,
-    target: Target["resource"],
-  ): Promise<LedgerEntry> => {
+  const find = async (request: FastifyRequest, target: Target["resource"]): Promise<LedgerEntry> => {
     const { effect = "", id = "" } = request.params as Record<string, string>;
     const resource = readLedgerScope(request, target);
     const entry = await ledger.read({ resource, name: effect, id });
     if (entry !== undefined) return entry;
     throw new ProblemError(
-      problem("unknown_effect", `${quoteScope(resource)} has no effect ${effect}/${id}: nothing was ever sent under it`),
+      problem(
+        "unknown_effect",
+        `${quoteScope(resource)} has no effect ${effect}/${id}: nothing was ever sent under it`,
+      ),
     );
   };
 
@@ -97,7 +97,10 @@ export const addLedgerRoutes = (
   app.get(path, async (request) => {
     const { resource } = await allowed(request, "get");
     const { state } = read(listRequest, request.query);
-    const entries = await ledger.list({ resource: readLedgerScope(request, resource), open: state !== "all" });
+    const entries = await ledger.list({
+      resource: readLedgerScope(request, resource),
+      open: state !== "all",
+    });
     const items =
       state === "unknown" ? entries.filter((entry) => withExpiredClaim(entry).state === state) : entries;
     return { items: items.map(effectRecord) };

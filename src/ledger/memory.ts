@@ -85,7 +85,9 @@ export const makeMemoryLedger = (
     },
     list: async ({ resource, open }) =>
       [...rows.values()]
-        .filter((row) => (resource === undefined || isInScope(row.resource, resource)) && (!open || isOpen(row)))
+        .filter(
+          (row) => (resource === undefined || isInScope(row.resource, resource)) && (!open || isOpen(row)),
+        )
         .toReversed()
         .slice(0, maxListedEffects)
         .map(toEntry),

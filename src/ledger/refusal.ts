@@ -17,7 +17,8 @@ const advice: Record<LedgerRejection["code"], string> = {
   stale_fencing_token: "a higher token was granted: stop, and do not retry with this token",
   missing_fencing_token: "send the token that you were granted",
   unknown_resource: "the resource is not registered in the ledger's database: see docs/guides/gateway.md",
-  token_never_issued: "this token was never granted: read the token from the current grant, and send its key, if any, in Fenceline-Key",
+  token_never_issued:
+    "this token was never granted: read the token from the current grant, and send its key, if any, in Fenceline-Key",
   issuer_mismatch: "another cluster issues the tokens of this resource",
   boundary_closed:
     "the ledger's database was restarted or restored: retry after the controller reopens the boundary",

@@ -24,7 +24,10 @@ await boss.start();
 
 if (command === "send") {
   await boss.createQueue("deposits", { expireInSeconds: 5, retryLimit: 1000 });
-  await boss.insert("deposits", JSON.parse(argument).map((data) => ({ data })));
+  await boss.insert(
+    "deposits",
+    JSON.parse(argument).map((data) => ({ data })),
+  );
   process.exit(0);
 }
 
@@ -46,7 +49,10 @@ const deposit = async ({ id, data: { amount } }, { key, token }) => {
   if (applied.includes(id)) return;
   const { rows } = await pool.query("select balance from accounts where id = $1", [key]);
   const write = async (transaction) => {
-    await transaction.query("update accounts set balance = $2 where id = $1", [key, rows[0].balance + amount]);
+    await transaction.query("update accounts set balance = $2 where id = $1", [
+      key,
+      rows[0].balance + amount,
+    ]);
     reach("pause in transaction");
     reach("kill in transaction");
   };

@@ -59,16 +59,20 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
 
   return {
     advance: (token, holder, signal) =>
-      runAdvance<Advance>(deps, {
-        async advance(options) {
-          await database.run(advance(resource, token, holder, issuer), options);
-          return { outcome: "ok" };
+      runAdvance<Advance>(
+        deps,
+        {
+          async advance(options) {
+            await database.run(advance(resource, token, holder, issuer), options);
+            return { outcome: "ok" };
+          },
+          async evict(options) {
+            const key = await queryOptional(gateKey(resource), options);
+            return database.run(evict(resource, key?.gate), options);
+          },
         },
-        async evict(options) {
-          const key = await queryOptional(gateKey(resource), options);
-          return database.run(evict(resource, key?.gate), options);
-        },
-      }, signal),
+        signal,
+      ),
 
     async marks(signal) {
       try {
@@ -76,7 +80,9 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
         if (row === undefined) return { outcome: "missing" };
         if (row.issuer !== null && row.issuer !== issuer)
           return { outcome: "issuer_mismatch", issuer: row.issuer };
-        const [keys] = keyed ? await database.run(keyState(resource), { signal, withinMs: readTimeoutMs }) : [];
+        const [keys] = keyed
+          ? await database.run(keyState(resource), { signal, withinMs: readTimeoutMs })
+          : [];
         return {
           outcome: "ok",
           granted: keys?.granted ?? parseToken(row.granted) ?? noToken,
@@ -97,7 +103,11 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
     },
 
     reopen: (token, holder, closing, signal) =>
-      runReopen(deps, reopen(resource, token, holder, closing === unissued ? undefined : closing, issuer), signal),
+      runReopen(
+        deps,
+        reopen(resource, token, holder, closing === unissued ? undefined : closing, issuer),
+        signal,
+      ),
 
     ...(keyed && { keys: makePostgresKeyMarks(deps) }),
     takeDecisions: (signal) => takeDecisions(database, resource, signal),

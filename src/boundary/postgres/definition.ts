@@ -1,4 +1,5 @@
 import { shellWord } from "../../postgres/sql.ts";
+import { keyColumnFlag } from "./key-columns.ts";
 import { tableText } from "../../postgres/statements/guard.ts";
 import type { BoundaryDefinition } from "../definition.ts";
 import { makePostgresDriver } from "./driver.ts";
@@ -11,7 +12,9 @@ export const postgresDefinition: BoundaryDefinition = {
   installHint: "run fenceline guard install, or set manage: true",
   installCommand(resource, { advance, postgresql }) {
     if (postgresql === undefined || postgresql.manage) return undefined;
-    const tables = postgresql.tables.map((table) => `--table ${shellWord(tableText(table))}`);
+    const tables = postgresql.tables.map(
+      (table) => `--table ${shellWord(tableText(table))}${keyColumnFlag(table)}`,
+    );
     return `fenceline guard install --resource ${resource} ${[...tables, ...policyFlags(postgresql)].join(" ")} --mode ${postgresql.mode} --advance ${advance}`;
   },
 };

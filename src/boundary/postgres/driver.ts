@@ -91,7 +91,8 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
       return { kind: "unready", reason: "SecretInvalid", message };
     }
     const { database, user, waiting } = opened.connection;
-    const { adminSecretRef: admin, mode, tables, connectionTokens, roles, enforcement } = spec;
+    const { adminSecretRef: admin, mode, connectionTokens, roles, enforcement } = spec;
+    const tables = spec.tables.map((table) => ({ ...table, keyColumn: table.keyColumn ?? null }));
     const wanted = { mode, advance, tables, connectionTokens, roles, enforcement };
     const boundary = makePostgresBoundary({
       database,

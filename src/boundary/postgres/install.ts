@@ -16,10 +16,12 @@ import {
   configure,
   describeTable,
   guardedResources,
+  type GuardedTable,
   guardTable,
   outdatedTables,
   readSchemaVersion,
   registerTable,
+  setKeyColumn,
   type TableName,
   tableText,
   unguardTable,
@@ -35,7 +37,7 @@ import { applyPolicy, completePolicy } from "./policy.ts";
 export interface DesiredGuard extends GuardPolicyChange {
   mode: "Hold" | "Once";
   advance: "OnGrant" | "OnFirstWrite";
-  tables: readonly TableName[];
+  tables: readonly GuardedTable[];
 }
 
 /** A change to a guard. Omitted settings keep their values. */
@@ -134,6 +136,9 @@ export const guardTables = (
   transact(database, options, async (transaction) => {
     const version = await readSchemaVersion(transaction);
     for (const table of change.tables) await runOnTable(transaction, table, registerTable(table, resource));
+    for (const table of change.tables)
+      if (table.keyColumn || (table.keyColumn === null && version >= 5))
+        await runOnTable(transaction, table, setKeyColumn(table));
     // Searched before any table is locked, because this is the slowest step.
     const repairs = (await findBypasses(transaction, resource))
       .filter(({ kind, closeWith }) => repairableKinds.has(kind) && !closeWith.startsWith("--"))

@@ -9,14 +9,18 @@ export const makePostgresKeyMarks = (deps: MarkDeps): KeyMarks => {
   const { database, resource, issuer } = deps;
   return {
     advance: (key, token, holder, signal) =>
-      runAdvance<KeyAdvance>(deps, {
-        async advance(options) {
-          const [row] = await database.run(advanceKey(resource, { key, token }, holder, issuer), options);
-          const floor = row?.floor ?? undefined;
-          return floor === undefined ? { outcome: "ok" } : { outcome: "below_floor", floor };
+      runAdvance<KeyAdvance>(
+        deps,
+        {
+          async advance(options) {
+            const [row] = await database.run(advanceKey(resource, { key, token }, holder, issuer), options);
+            const floor = row?.floor ?? undefined;
+            return floor === undefined ? { outcome: "ok" } : { outcome: "below_floor", floor };
+          },
+          evict: (options) => database.run(evictKey(resource, key), options),
         },
-        evict: (options) => database.run(evictKey(resource, key), options),
-      }, signal),
+        signal,
+      ),
     list: (signal) => database.run(listKeyMarks(resource), { signal }),
     async remove(marks, signal) {
       await database.run(removeKeys(resource, marks, noToken, issuer), { signal });

@@ -3,10 +3,11 @@ import { noToken } from "../../core/token.ts";
 import type { Database } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
 import { type Bypass, findBypasses } from "../../postgres/statements/bypasses.ts";
-import { probe, type Probed, type TableName } from "../../postgres/statements/guard.ts";
+import { probe, type Probed, type GuardedTable } from "../../postgres/statements/guard.ts";
 import { mark, setting } from "../../postgres/statements/mark.ts";
 import { sql } from "../../postgres/sql.ts";
 import type { DesiredGuard } from "./install.ts";
+import { findKeyColumnBypasses } from "./key-columns.ts";
 import { inspectPolicy, policyFlags, type PolicyState } from "./policy.ts";
 import type { Verification } from "../port.ts";
 
@@ -19,10 +20,12 @@ export const suggestRepair = (
   resource: string,
   bypasses: readonly Bypass[],
 ): string =>
-  [missing, stale, current].includes("42501")
-    ? (bypasses.find(({ kind, door }) => kind === "probe" && door.endsWith(` ${relation}`))?.closeWith ??
-      "-- upgrade the schema with fenceline guard install, or grant fenceline_prober the privileges that a write to this table needs")
-    : sql`select fenceline.guard(${relation}, ${resource})`;
+  current === "42P10"
+    ? "-- its key column is missing or has an unsupported type: run fenceline guard install with --key-column"
+    : [missing, stale, current].includes("42501")
+      ? (bypasses.find(({ kind, door }) => kind === "probe" && door.endsWith(` ${relation}`))?.closeWith ??
+        "-- upgrade the schema with fenceline guard install, or grant fenceline_prober the privileges that a write to this table needs")
+      : sql`select fenceline.guard(${relation}, ${resource})`;
 
 /** A guard's configuration and bypasses. */
 interface GuardState extends PolicyState {
@@ -45,13 +48,14 @@ const isDamaged = (bypasses: readonly Bypass[]): boolean =>
 const readGuardState = async (
   database: Pick<Database, "run">,
   resource: string,
-  tables: readonly TableName[],
+  tables: readonly GuardedTable[],
   signal?: AbortSignal,
 ): Promise<GuardState | undefined> => {
   const [set] = await database.run(setting(resource), { signal });
   if (set === undefined) return undefined;
   const bypasses = await findBypasses(database, resource, tables);
   if (isDamaged(bypasses)) return { ...set, bypasses };
+  bypasses.push(...(await findKeyColumnBypasses(database, resource, tables)));
   const state = await inspectPolicy(database, resource);
   return { ...set, ...state, bypasses: [...bypasses, ...state.bypasses] };
 };
@@ -104,7 +108,7 @@ const closedWarning = (resource: string, issuer: string | null): Bypass => ({
 export const examine = async (
   database: Pick<Database, "run">,
   resource: string,
-  tables: readonly TableName[],
+  tables: readonly GuardedTable[],
 ): Promise<Examination | undefined> => {
   const seen = await readGuardState(database, resource, tables);
   if (seen === undefined || isDamaged(seen.bypasses)) return seen && { ...seen, probed: [] };

@@ -44,8 +44,10 @@ const effectsPath = (scope: string, suffix: string, parameters: Record<string, s
   return `${paths.resource(namespace, name)}/effects${suffix}${query && `?${query}`}`;
 };
 
-export const effectPath = ({ resource, name, id }: EffectName, action: "" | "/reconcile" | "/probe" = ""): string =>
-  effectsPath(resource, `/${encodeURIComponent(name)}/${encodeURIComponent(id)}${action}`);
+export const effectPath = (
+  { resource, name, id }: EffectName,
+  action: "" | "/reconcile" | "/probe" = "",
+): string => effectsPath(resource, `/${encodeURIComponent(name)}/${encodeURIComponent(id)}${action}`);
 
 export const read = (answer: JsonResponse): unknown => {
   if (answer.status === 200) return answer.body;

@@ -171,10 +171,11 @@ export const show = async (
       `fenceline effects reconcile ${formatEffectArgs(name)} --outcome ${outcome} --reason "..."\n`,
   );
   // Holders of keys have no history.
-  const history = splitScope(name.resource).key === undefined ? `\nwho sent it: fenceline history ${quoteScope(name.resource)}` : "";
-  deps.stdout.write(
-    `${history}\nthen: ${decisions.join("or:   ")}`,
-  );
+  const history =
+    splitScope(name.resource).key === undefined
+      ? `\nwho sent it: fenceline history ${quoteScope(name.resource)}`
+      : "";
+  deps.stdout.write(`${history}\nthen: ${decisions.join("or:   ")}`);
 };
 
 export const reconcile = async (

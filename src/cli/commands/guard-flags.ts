@@ -1,11 +1,12 @@
 /** Parses the flags of `fenceline guard` and `fenceline init`. */
 import type { GuardChangeOptions } from "../../boundary/postgres/install.ts";
-import type { TableName } from "../../postgres/statements/guard.ts";
+import type { GuardedTable } from "../../postgres/statements/guard.ts";
 import type { DatabaseFlags } from "../database.ts";
 import { CliError } from "../errors.ts";
 
 export interface GuardFlags extends DatabaseFlags {
   table?: string[];
+  keyColumn?: string[];
   resource?: string;
   mode?: string;
   advance?: string;
@@ -27,8 +28,32 @@ const identifier = (text: string): string =>
     ? text.slice(1, -1).replaceAll('""', '"')
     : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 
-export const parseTables = ({ table = [] }: GuardFlags): TableName[] =>
-  table.map((text) => {
+/** Returns the key column of each table, or none. */
+const parseKeyColumns = ({
+  table = [],
+  keyColumn = [],
+  mode = "Hold",
+  advance = "OnGrant",
+}: GuardFlags): string[] => {
+  if (keyColumn.length === 0) return [];
+  if (table.length === 0 || ![1, table.length].includes(keyColumn.length))
+    throw new CliError("usage", "--key-column: give it once for all tables, or once for each --table");
+  if (mode.toLowerCase() === "once" || advance.toLowerCase() === "onfirstwrite")
+    throw new CliError("usage", "--key-column requires --mode Hold and --advance OnGrant");
+  return table.map((_, index) => {
+    const text = keyColumn[index % keyColumn.length] ?? "";
+    if (!new RegExp(`^(?:${part})$`).test(text) || Buffer.byteLength(identifier(text)) > 63)
+      throw new CliError(
+        "usage",
+        `--key-column ${text}: expected one column name in SQL syntax, of at most 63 bytes`,
+      );
+    return identifier(text);
+  });
+};
+
+export const parseTables = (flags: GuardFlags): GuardedTable[] => {
+  const keyColumns = parseKeyColumns(flags);
+  return (flags.table ?? []).map((text, index) => {
     const [, schema = "public", name] = tablePattern.exec(text) ?? [];
     if (name === undefined)
       throw new CliError("usage", `--table ${text}: expected table or schema.table in SQL syntax`);
@@ -36,8 +61,10 @@ export const parseTables = ({ table = [] }: GuardFlags): TableName[] =>
     // PostgreSQL would truncate the name, and a different table could be guarded.
     if (Object.values(read).some((one) => Buffer.byteLength(one) > 63))
       throw new CliError("usage", `--table ${text}: PostgreSQL identifiers are limited to 63 bytes`);
-    return read;
+    const keyColumn = keyColumns[index];
+    return { ...read, ...(keyColumn !== undefined && { keyColumn }) };
   });
+};
 
 export const parseResource = ({ resource }: GuardFlags): string => {
   if (resource === undefined) throw new CliError("usage", "--resource is required: use namespace/name");

@@ -4,7 +4,7 @@ import {
   configure,
   guardTable,
   registerTable,
-  type TableName,
+  type GuardedTable,
   tableText,
 } from "../../postgres/statements/guard.ts";
 import { policyFlags } from "../../boundary/postgres/policy.ts";
@@ -14,7 +14,7 @@ import { printable } from "../output/text.ts";
 
 export interface PlannedGuard extends GuardPolicyChange {
   resource: string;
-  tables: readonly TableName[];
+  tables: readonly GuardedTable[];
   mode?: "Hold" | "Once";
   advance?: "OnGrant" | "OnFirstWrite";
 }
@@ -46,10 +46,10 @@ grant fenceline_migrator to <migration role>;  -- changes guarded tables without
 grant pg_read_all_data to <backup role>;       -- needed for pg_dump, except by the database owner
 The owner of a guarded table can disable the guard, so tables should be owned by a NOLOGIN role.`);
 
-const workers = (resource: string): string =>
+const workers = ({ resource, tables }: PlannedGuard): string =>
   comment(`
 A worker then writes in a transaction that begins with
-select fenceline.enter('${resource.replaceAll("'", "''")}', <its token>);
+select fenceline.enter${tables[0]?.keyColumn ? "_key" : ""}('${resource.replaceAll("'", "''")}', ${tables[0]?.keyColumn ? "<its key>, " : ""}<its token>);
 To remove a guard, run: fenceline guard remove`);
 
 export const guardSql = (guard: PlannedGuard | undefined): string => {
@@ -73,6 +73,6 @@ export const guardSql = (guard: PlannedGuard | undefined): string => {
     );
   }
   parts.push("commit;", roles);
-  if (guard !== undefined) parts.push(workers(guard.resource));
+  if (guard !== undefined) parts.push(workers(guard));
   return `${parts.join("\n\n")}\n`;
 };

@@ -252,9 +252,10 @@ export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> 
     const resources = known.map(({ resource }) => resource).filter((one) => one === (named ?? one));
     const notGuardedError = () => {
       const which = flags.table?.map((table) => flag("--table", table)).join("") ?? " --table [schema.]table";
+      const keys = flags.keyColumn?.map((column) => flag("--key-column", column)).join("") ?? "";
       return new CliError(
         "failed",
-        `${database.where}: nothing is guarded${named === undefined ? "" : ` for ${named}`}: run ${installCommand(flags, `${flag("--resource", named ?? "ns/name")}${which}`)}`,
+        `${database.where}: nothing is guarded${named === undefined ? "" : ` for ${named}`}: run ${installCommand(flags, `${flag("--resource", named ?? "ns/name")}${which}${keys}`)}`,
       );
     };
     if (resources.length === 0) throw notGuardedError();

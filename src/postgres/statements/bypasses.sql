@@ -69,7 +69,7 @@ grantee as (
     where a.role not in (select x.oid from powerful x)
   union all select w.oid, 0, 'public' from worker w
 ),
-wanted (nspname, relname) as (select t.schema, t.name from json_to_recordset(:'tables') as t (schema text, name text))
+wanted (nspname, relname, key_column) as (select t.* from json_to_recordset(:'tables') as t (schema text, name text, "keyColumn" text))
 select kind, door, state, "closeWith", case
     when kind = 'owner' and "closeWith" like 'revoke trigger on %' then 'that role can no longer create triggers on the table'
     when kind = 'owner' and "closeWith" like 'alter schema %' then 'the worker can no longer alter or drop the schema'
@@ -84,7 +84,9 @@ select kind, door, state, "closeWith", case
 from (
 select 'unguarded' as kind, case when e.there then format('%I.%I is not guarded for %s', w.nspname, w.relname, k.resource)
     else format('there is no table %I.%I', w.nspname, w.relname) end as door, 'open' as state,
-  case when e.there then format('select fenceline.guard(%L, %L)', format('%I.%I', w.nspname, w.relname), k.resource)
+  case when e.there and w.key_column is not null
+      then format('select fenceline.guard_keys(%L, %L, %L)', format('%I.%I', w.nspname, w.relname), k.resource, w.key_column)
+    when e.there then format('select fenceline.guard(%L, %L)', format('%I.%I', w.nspname, w.relname), k.resource)
     else '-- create it, or correct its schema and its name' end as "closeWith"
   from wanted w cross join k cross join lateral (select exists (select from pg_class c
     join pg_namespace n on n.oid = c.relnamespace where (n.nspname, c.relname) = (w.nspname, w.relname)) as there) e
@@ -104,8 +106,9 @@ select 'trigger', format('%s: trigger %s is %s', p.called, d.name, d.problem), '
   where d.problem <> 'unexpected'
 union all
 select 'detaching', format('%s is partly detached: its rows have left %s', p.called, p.name), 'open',
-  format('do %L', format('begin perform fenceline.unguard(%L); alter table %s detach partition %s finalize; perform fenceline.guard(%1$L, %4$L); end',
-    p.name, w.called, p.called, p.resource))
+  format('do %L', format('begin perform fenceline.unguard(%L); alter table %s detach partition %s finalize; perform fenceline.%s; end',
+    p.name, w.called, p.called, (select format(case when c is null then 'guard(%L, %L)' else 'guard_keys(%L, %L, %L)' end, p.name, p.resource, c)
+      from fenceline.guarded g, jsonb_extract_path_text(to_jsonb(g), 'key_column') c where g.relid = p.root)))
   from part p join pg_inherits i on i.inhrelid = p.oid and i.inhdetachpending join part w on w.oid = i.inhparent
 union all
 select 'whole', format('%s is a partition or child of %I.%I: writes through that parent are not checked', p.called, n.nspname, w.relname), 'open',
@@ -182,7 +185,8 @@ select 'role', format('worker %s may run fenceline.%s', w.called, p.proname), 'o
   format('revoke execute on function %s from %s', p.oid::regprocedure, string_agg(distinct g.called, ', '))
   from worker w join grantee g on g.worker = w.oid join pg_proc p on p.pronamespace = 'fenceline'::regnamespace
     join aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) x on x.grantee = g.role
-  where p.proname in ('advance', 'reopen', 'guard', 'unguard', 'configure', 'configure_policy', 'register', 'unregister', 'take_over')
+  where p.proname in ('advance', 'reopen', 'guard', 'unguard', 'configure', 'configure_policy', 'register', 'unregister', 'take_over',
+      'advance_key', 'reopen_keys', 'remove_keys', 'guard_keys', 'set_key_column')
   group by w.called, p.oid, p.proname
 union all
 select 'role', format('worker %s can access the guard''s internal tables', w.called), 'open',

@@ -15,6 +15,7 @@ const kinds = [
   "rights",
   "unguarded",
   "swapped",
+  "key",
   "trigger",
   "detaching",
   "whole",

@@ -11,6 +11,11 @@ export interface TableName {
   name: string;
 }
 
+export interface GuardedTable extends TableName {
+  /** The column with each row's key. Null: one token covers the table. Undefined: unspecified, so it is kept. */
+  keyColumn?: string | null | undefined;
+}
+
 /** The quoted, schema-qualified table name. */
 export const tableText = ({ schema, name }: TableName): string =>
   `${escapeIdentifier(schema)}.${escapeIdentifier(name)}`;
@@ -64,7 +69,8 @@ export const unlistedTables: Statement<TableName & { resource: string }> = {
   text: `select n.nspname as schema, c.relname as name,
       convert_from(substring(t.tgargs for length(t.tgargs) - 1), getdatabaseencoding()) as resource
     from pg_trigger t join pg_class c on c.oid = t.tgrelid join pg_namespace n on n.oid = c.relnamespace
-    where t.tgname = 'fenceline_statement' and t.tgfoid = to_regprocedure('fenceline.judge()') and t.tgnargs = 1
+    where t.tgname = 'fenceline_statement' and t.tgnargs = 1
+      and t.tgfoid in (to_regprocedure('fenceline.judge()'), to_regprocedure('fenceline.judge_truncate()'))
       and not exists (select from fenceline.guarded g where g.relid = c.oid)
       and not exists (select from pg_inherits i where i.inhrelid = c.oid)
     order by 1, 2`,
@@ -81,14 +87,22 @@ export const registerTable = (table: TableName, resource: string): Statement<{ d
   row: nothing,
 });
 
+/** Changes the registry only. Guard the table afterwards, in the same transaction. */
+export const setKeyColumn = (table: GuardedTable): Statement<{ done?: unknown }> => ({
+  text: sql`select fenceline.set_key_column(${tableText(table)}::regclass, ${table.keyColumn ?? undefined}) as done`,
+  row: nothing,
+});
+
 /** Guards a table or repairs its guard. Requires table ownership and `fenceline_admin`. */
-export const guardTable = (table: TableName, resource: string): Statement<{ done?: unknown }> => ({
-  text: sql`select fenceline.guard(${tableText(table)}::regclass, ${resource}) as done`,
+export const guardTable = (table: GuardedTable, resource: string): Statement<{ done?: unknown }> => ({
+  text: table.keyColumn
+    ? sql`select fenceline.guard_keys(${tableText(table)}::regclass, ${resource}, ${table.keyColumn}) as done`
+    : sql`select fenceline.guard(${tableText(table)}::regclass, ${resource}) as done`,
   row: nothing,
 });
 
 /** Removes the guard from a table and keeps the high-water mark. */
-export const unguardTable = (table: TableName): Statement<{ done?: unknown }> => ({
+export const unguardTable = (table: GuardedTable): Statement<{ done?: unknown }> => ({
   text: sql`select fenceline.unguard(${tableText(table)}::regclass) as done`,
   row: nothing,
 });

@@ -6,10 +6,17 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { enter } from "../../../src/client/fence.ts";
 import { applicationFile } from "../../applications/installed.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
-import { heldBy, pathOf } from "../../support/fenceline/caller.ts";
+import { heldBy } from "../../support/fenceline/caller.ts";
 import { workerToken } from "../../support/fenceline/install.ts";
 import { stateOf } from "../../support/postgres/world.ts";
-import { buildSecret, currentController, type Resource, secretReaderRbac, startWorld, type World } from "./support.ts";
+import {
+  buildSecret,
+  currentController,
+  type Resource,
+  secretReaderRbac,
+  startWorld,
+  type World,
+} from "./support.ts";
 
 const [rounds, keysPerRound] = process.env["FENCELINE_LONG"] === "1" ? [4, 500] : [1, 50];
 const patiently = { timeout: 180_000, interval: 250 };
@@ -71,14 +78,25 @@ it.each([
   await expect(world.cluster.apply(manifest("invalid", spec, postgresql))).rejects.toThrow(message);
 });
 
-it("a pg-boss consumer keeps every balance right while workers are paused and killed", { timeout: rounds * 300_000 }, async () => {
+it("a pg-boss consumer keeps every balance right while workers are paused and killed", {
+  timeout: rounds * 300_000,
+}, async () => {
   const resource = await declare("accounts", { lease: { durationSeconds: 5 }, keys: { idleSeconds: 1 } });
   await world.sql(`grant create on database ${world.db.name} to worker`);
   const { server, caFile } = currentController(world);
   const access = { server, caFile, tokenFile: await workerToken(world.cluster, namespace, "worker") };
-  const env = { SETTINGS: JSON.stringify({ connectionString: world.server.url("worker", world.db.name), resource, access }) };
+  const env = {
+    SETTINGS: JSON.stringify({
+      connectionString: world.server.url("worker", world.db.name),
+      resource,
+      access,
+    }),
+  };
   const start = (...args: string[]) => {
-    const child = spawn(process.execPath, [applicationFile("deposits.mjs"), ...args], { env, stdio: ["ignore", "pipe", "inherit"] });
+    const child = spawn(process.execPath, [applicationFile("deposits.mjs"), ...args], {
+      env,
+      stdio: ["ignore", "pipe", "inherit"],
+    });
     children.push(child);
     const lines: string[] = [];
     createInterface(child.stdout).on("line", (line) => lines.push(line));
@@ -90,7 +108,9 @@ it("a pg-boss consumer keeps every balance right while workers are paused and ki
     expect(await once(start("send", JSON.stringify(deposits)).child, "exit")).toEqual([0, null]);
   };
   const wrongBalances = async () =>
-    (await select("select id, balance from accounts")).filter(({ id, balance }) => balance !== (expected.get(id) ?? 0));
+    (await select("select id, balance from accounts")).filter(
+      ({ id, balance }) => balance !== (expected.get(id) ?? 0),
+    );
 
   for (let round = 0; round < rounds; round += 1) {
     const accounts = Array.from({ length: keysPerRound }, (_, index) => round * keysPerRound + index + 1);
@@ -107,7 +127,9 @@ it("a pg-boss consumer keeps every balance right while workers are paused and ki
     for (const { child } of paused) child.kill("SIGCONT");
     await expect.poll(() => paused.map(({ lines }) => lines.length), patiently).toEqual([2, 2]);
     expect(paused.map(({ lines }) => lines[1])).toEqual(["StaleToken", "StaleToken"]);
-    await expect.poll(() => select("select id from pgboss.job where state <> 'completed'"), patiently).toEqual([]);
+    await expect
+      .poll(() => select("select id from pgboss.job where state <> 'completed'"), patiently)
+      .toEqual([]);
     expect(await wrongBalances()).toEqual([]);
     for (const child of children.splice(0)) child.kill("SIGKILL");
   }
@@ -116,22 +138,30 @@ it("a pg-boss consumer keeps every balance right while workers are paused and ki
   await expect.poll(() => world.status(resource), patiently).toMatchObject({ guarantee: "Fenced" });
 });
 
-it("after a restore, the holder of a key continues and restored tokens stay stale", { timeout: 240_000 }, async () => {
+it("after a restore, the holder of a key continues and restored tokens stay stale", {
+  timeout: 240_000,
+}, async () => {
   const resource = await declare("restored", { lease: { durationSeconds: 600 }, keys: {} });
   const caller = await world.caller(namespace);
-  const acquire = async (key: string) => ({ ...heldBy(await caller.acquire(resource, { key, waitMs: 20_000 })), key });
+  const acquire = async (key: string) => ({
+    ...heldBy(await caller.acquire(resource, { key, waitMs: 20_000 })),
+    key,
+  });
   const earlier = [await acquire("1"), await acquire("2")];
-  await world.sql("create table backup as select resource, key, granted, attempt, home from fenceline.key_mark");
-  for (const grant of earlier) await caller.post(`${pathOf(resource)}/release`, grant);
+  await world.sql(
+    "create table backup as select resource, key, granted, attempt, home from fenceline.key_mark",
+  );
+  for (const grant of earlier) await caller.release(resource, grant);
   const current = await acquire("1");
-  await caller.post(`${pathOf(resource)}/renew`, current);
   await world.sql("delete from fenceline.key_mark; insert into fenceline.key_mark select * from backup");
   await world.server.restart();
   await world.reconnect();
 
   const worker = await world.db.as("worker");
   const write = ({ key, token }: typeof current) =>
-    stateOf(worker.query(`${enter({ resource, key, token })}; update restored set balance = 1 where id = ${key}`));
+    stateOf(
+      worker.query(`${enter({ resource, key, token })}; update restored set balance = 1 where id = ${key}`),
+    );
   for (const grant of earlier) expect(await write(grant)).toMatch(/^FNC0[17]$/);
   await expect.poll(() => write(current), patiently).toBe("00000");
   for (const grant of earlier) expect(await write(grant)).toBe("FNC01");

@@ -1,6 +1,12 @@
 /** Transactions, checkpoints and side effects under the token of a key. */
 import { expect, test } from "vitest";
-import { intendEffect, openEffects, readCheckpoint, runEffect, withFence } from "../../../src/client/index.ts";
+import {
+  intendEffect,
+  openEffects,
+  readCheckpoint,
+  runEffect,
+  withFence,
+} from "../../../src/client/index.ts";
 import { startDatabase } from "../../support/postgres/file.ts";
 import { keyedTable } from "../../support/postgres/keyed.ts";
 import { stateOf } from "../../support/postgres/world.ts";
@@ -23,15 +29,24 @@ test("withFence covers several keys, and its error names the key", async () => {
   const both = [fence("1", 11), fence("2", 12)];
   expect((await withFence(worker, both, transfer)).rowCount).toBe(2);
   await grant("2", 13);
-  await expect(withFence(worker, both, transfer)).rejects.toMatchObject({ name: "StaleToken", key: "2", offered: "12", accepted: "13" });
-  await expect(withFence(worker, fence("", 11), nothing)).rejects.toThrow("must be a string of 1 to 256 bytes");
+  await expect(withFence(worker, both, transfer)).rejects.toMatchObject({
+    name: "StaleToken",
+    key: "2",
+    offered: "12",
+    accepted: "13",
+  });
+  await expect(withFence(worker, fence("", 11), nothing)).rejects.toThrow(
+    "must be a string of 1 to 256 bytes",
+  );
 });
 
 test("each key has its own checkpoint, which outlives its mark", async () => {
   const { fence, grant, keys, boundary, under, resource } = await keyedTable(db, issuer);
   await withFence(worker, fence("1", 11), nothing, { checkpoint: 7 });
   expect(await readCheckpoint(worker, fence("2", 12))).toBeUndefined();
-  expect(await stateOf(worker.query(under({ 2: 12 }, `select fenceline.save_checkpoint('${resource}/1', '8')`)))).toBe("FNC02");
+  expect(
+    await stateOf(worker.query(under({ 2: 12 }, `select fenceline.save_checkpoint('${resource}/1', '8')`))),
+  ).toBe("FNC02");
   await keys.remove(await keys.list());
   await expect(readCheckpoint(worker, fence("1", 11))).rejects.toMatchObject({ name: "StaleToken" });
   await grant("1", 13);
@@ -51,7 +66,9 @@ test("an effect is sent once per key, and never under a stale token even in audi
   await grant("1", 13);
   expect(await runEffect(worker, fence("1", 13), invoice, send)).toMatchObject({ value: 1, replayed: true });
   const stale = { name: "StaleToken" };
-  await expect(runEffect(worker, fence("1", 11), { ...invoice, id: "june" }, send)).rejects.toMatchObject(stale);
+  await expect(runEffect(worker, fence("1", 11), { ...invoice, id: "june" }, send)).rejects.toMatchObject(
+    stale,
+  );
   await expect(withFence(worker, fence("1", 11), nothing, { checkpoint: 1 })).rejects.toMatchObject(stale);
   expect([sent.length, new Set(sent).size]).toEqual([2, 2]);
 });
@@ -61,9 +78,9 @@ test("open effects are listed by key or for all keys, and reconciled by key", as
   const key = "1/it's\u001B";
   await grant(key, 13);
   await intendEffect(worker, fence("1", 11), invoice);
-  await expect(runEffect(worker, fence(key, 13), invoice, () => Promise.reject(new Error("timeout")))).rejects.toThrow(
-    String.raw`effects show $'${resource}/1/it\x27s\x1b' invoice/may`,
-  );
+  await expect(
+    runEffect(worker, fence(key, 13), invoice, () => Promise.reject(new Error("timeout"))),
+  ).rejects.toThrow(String.raw`effects show $'${resource}/1/it\x27s\x1b' invoice/may`);
   expect(await openEffects(worker, fence("1", 11))).toMatchObject([{ key: "1", state: "intended" }]);
   expect(await openEffects(worker, resource)).toMatchObject([{ key, state: "unknown" }, { key: "1" }]);
   expect(await boundary.openEffects?.({ key: "1" })).toMatchObject({ unknown: 0 });
@@ -72,5 +89,7 @@ test("open effects are listed by key or for all keys, and reconciled by key", as
   const args = [`${resource}/${key}`, "invoice/may", "--outcome", "rejected", "--reason", "not found"];
   const { code, stdout } = await cli(["effects", "reconcile", ...args], { env });
   expect([code, stdout.includes("\u001B")]).toEqual([0, false]);
-  expect(await boundary.takeDecisions?.()).toMatchObject([{ ...invoice, decision: { key, state: "rejected" } }]);
+  expect(await boundary.takeDecisions?.()).toMatchObject([
+    { ...invoice, decision: { key, state: "rejected" } },
+  ]);
 });

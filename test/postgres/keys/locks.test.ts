@@ -12,7 +12,8 @@ const issuer = db.open();
 const token = (value: number) => BigInt(value) as Token;
 const mark = (key: string, value: number) => ({ key, token: token(value) });
 
-const pidOf = async (client: Client): Promise<number> => (await client.query("select pg_backend_pid() as pid")).rows[0].pid;
+const pidOf = async (client: Client): Promise<number> =>
+  (await client.query("select pg_backend_pid() as pid")).rows[0].pid;
 
 const begin = async (text: string, role: "worker" | "issuer" = "worker") => {
   const client = await db.as(role);
@@ -106,7 +107,9 @@ test("names a prepared transaction that blocks a key", async () => {
 test("only the resource's issuer changes key marks", async () => {
   const { resource, grant, keys } = await keyedTable(db, issuer);
   const worker = await db.as("worker");
-  expect(await stateOf(worker.query(advanceKey(resource, mark("1", 99), "pod:b/1", issuerName).text))).toBe("42501");
+  expect(await stateOf(worker.query(advanceKey(resource, mark("1", 99), "pod:b/1", issuerName).text))).toBe(
+    "42501",
+  );
   await db.admin.query("select fenceline.take_over($1, 'cluster-2', 'moved')", [resource]);
   expect(await grant("1", 13)).toEqual({ outcome: "issuer_mismatch", issuer: "cluster-2" });
   await expect(keys.remove([mark("1", 11)])).rejects.toMatchObject({ sqlstate: "FNC06" });

@@ -41,7 +41,8 @@ test.each([
     [{ 2: 12 }, "delete from @ where id = 2", "00000"],
     [{ 1: 11, 2: 12 }, "update @ set id = 2 where id = 1; insert into @ values (1, 7)", "00000"],
   ];
-  for (const [tokens, text, state] of cases) expect([text, await run(under(tokens, text))]).toEqual([text, state]);
+  for (const [tokens, text, state] of cases)
+    expect([text, await run(under(tokens, text))]).toEqual([text, state]);
   const { rows } = await worker.query(expand("select balance from @ order by id"));
   expect(rows.map((row) => row.balance)).toEqual([7, 1, 0]);
   expect(await boundary.verify()).toEqual({ outcome: "proven" });
@@ -49,7 +50,9 @@ test.each([
 
 test("checks direct writes to old and new partitions", async () => {
   const { under, expand, boundary } = await keyedTable(db, issuer, partitioned);
-  await db.admin.query(expand("create table @_c partition of @ for values in (4); grant insert on @_c to worker"));
+  await db.admin.query(
+    expand("create table @_c partition of @ for values in (4); grant insert on @_c to worker"),
+  );
   expect(await run(under({ 2: 12 }, credit(2, "@_b")))).toBe("00000");
   for (const text of [credit(3, "@_b"), "truncate @_b", "insert into @_c values (4)"])
     expect(await run(under({ 2: 12 }, text))).toBe("FNC02");
@@ -77,9 +80,11 @@ test("checks COPY, upserts, cascades and sessions in the replica role", async ()
   expect(await run(under({ 1: 11 }, upsert))).toBe("FNC02");
   expect(await run(under({ 1: 11 }, "delete from @_parent where n = 2"))).toBe("FNC02");
   expect(await run(under({ 1: 11 }, "delete from @_parent where n = 1"))).toBe("00000");
-  expect(await run(expand("set local session_replication_role = replica; delete from @"), db.admin)).toBe("FNC02");
+  expect(await run(expand("set local session_replication_role = replica; delete from @"), db.admin)).toBe(
+    "FNC02",
+  );
   const copy = (row: string) => `begin; ${under({ 1: 11 }, "copy @ from stdin")};\n${row}\n\\.\ncommit;\n`;
-  await runProgram("psql", ["-X", "-q", server.url("worker", db.name)], copy("2\t1") + copy("1\t3"));
+  runProgram("psql", ["-X", "-q", server.url("worker", db.name)], copy("2\t1") + copy("1\t3"));
   expect((await worker.query(expand("select id, n from @ order by id"))).rows).toEqual([
     { id: 1, n: 3 },
     { id: 2, n: 2 },
@@ -99,7 +104,9 @@ test.each([
   const { under, grant, boundary } = await keyedTable(db, issuer, `create table @ (id ${type})`);
   await grant(key, 13);
   expect(await run(under({ 1: 11 }, `insert into @ values ('${key}')`))).toBe("FNC02");
-  expect(await run(under({ [key]: 13 }, `insert into @ values ('${key}'); update @ set id = id`))).toBe("00000");
+  expect(await run(under({ [key]: 13 }, `insert into @ values ('${key}'); update @ set id = id`))).toBe(
+    "00000",
+  );
   expect(await boundary.verify()).toEqual({ outcome: "proven" });
 });
 
@@ -121,7 +128,8 @@ test("a claim is useless in another transaction, without its secret, or after a 
     await worker.query("rollback to s");
     return rows[0].claim;
   };
-  const restore = (claim: string) => run(`rollback to s; set local fenceline.keys = '${claim}'; ${expand(credit(1))}`);
+  const restore = (claim: string) =>
+    run(`rollback to s; set local fenceline.keys = '${claim}'; ${expand(credit(1))}`);
   const earlier = await enterAndUndo();
   const claim = await enterAndUndo();
   expect(await restore(claim)).toBe("00000");
@@ -143,15 +151,26 @@ test("only fenced roles need the token of a key", async () => {
   const { under } = await withPolicy("roles => '{worker}'");
   const web = await db.as("reader");
   expect(await run(under({}, credit(1)))).toBe("FNC02");
-  expect(await run(under({}, "update @ set balance = 1; insert into @ values (null); truncate @"), web)).toBe("00000");
+  expect(await run(under({}, "update @ set balance = 1; insert into @ values (null); truncate @"), web)).toBe(
+    "00000",
+  );
 });
 
 test("audit mode records the writes that enforcement then rejects", async () => {
   const { under, resource, table } = await withPolicy("enforcement => 'Audit'", partitioned);
-  const writes = [under({ 1: 11 }, credit(1)), under({ 1: 10 }, credit(1)), under({ 1: 11 }, "delete from @ where id = 3")];
+  const writes = [
+    under({ 1: 11 }, credit(1)),
+    under({ 1: 10 }, credit(1)),
+    under({ 1: 11 }, "delete from @ where id = 3"),
+  ];
   for (const text of writes) expect(await run(text)).toBe("00000");
-  const { rows } = await db.admin.query("select relation, code, transactions from fenceline.audit_report($1)", [resource]);
-  expect(rows).toEqual(["FNC01", "FNC02"].map((code) => ({ relation: `public.${table}`, code, transactions: "1" })));
+  const { rows } = await db.admin.query(
+    "select relation, code, transactions from fenceline.audit_report($1)",
+    [resource],
+  );
+  expect(rows).toEqual(
+    ["FNC01", "FNC02"].map((code) => ({ relation: `public.${table}`, code, transactions: "1" })),
+  );
   await db.admin.query("select fenceline.configure_policy($1, enforcement => 'Enforce')", [resource]);
   expect(await run(under({ 1: 10 }, credit(1)))).toBe("FNC01");
 });

@@ -19,7 +19,7 @@ export interface Caller {
   get(path: string): Promise<CallerResponse>;
   acquire(
     resource: string,
-    body?: { attempt?: string; waitMs?: number; label?: string },
+    body?: { attempt?: string; waitMs?: number; label?: string; key?: string },
   ): Promise<CallerResponse>;
   renew(resource: string, held: Held): Promise<CallerResponse>;
   release(resource: string, held: Held): Promise<CallerResponse>;

@@ -6,7 +6,7 @@ import { stringify } from "yaml";
 import { startDev } from "../../../src/dev/testing.ts";
 
 /** `gateway` is the resource's `spec.boundary.gateway`, and `profiles` the content of a `--profiles` file. */
-export const startResourceGateway = async (gateway: object, profiles?: string) => {
+export const startResourceGateway = async (gateway: object, profiles?: string, spec: object = {}) => {
   const directory = await mkdtemp(join(tmpdir(), "fenceline-gateway-"));
   const write = async (name: string, text: string) => {
     await writeFile(join(directory, name), text);
@@ -16,7 +16,7 @@ export const startResourceGateway = async (gateway: object, profiles?: string) =
     apiVersion: "fenceline.dev/v1alpha1",
     kind: "FencedResource",
     metadata: { name: "orders", namespace: "shop" },
-    spec: { boundary: { type: "Gateway", gateway } },
+    spec: { ...spec, boundary: { type: "Gateway", gateway } },
   };
   const dev = await startDev({
     files: [await write("orders.yaml", stringify(resource))],

@@ -12,8 +12,8 @@ let tables = 0;
 
 const accounts = "create table @ (id int, balance int default 0); insert into @ values (1), (2), (3)";
 
-/** `definition` creates the table `@`, whose key column is `id`. Keys 1 and 2 have the tokens 11 and 12. */
-export const keyedTable = async (db: FencedDatabase, database: Database, definition = accounts) => {
+/** `definition` creates the table `@`, whose key column is `id`. */
+export const installKeyedTable = async (db: FencedDatabase, database: Database, definition = accounts) => {
   tables += 1;
   const table = `accounts_${tables}`;
   const resource = `shop/accounts-${tables}`;
@@ -32,8 +32,18 @@ export const keyedTable = async (db: FencedDatabase, database: Database, definit
     evictAfterMs: 300,
     onEvicted: (pid) => evicted.push(pid),
     keyed: true,
-    wanted: { mode: "Hold", advance: "OnGrant", tables: [{ schema: "public", name: table, keyColumn: "id" }] },
+    wanted: {
+      mode: "Hold",
+      advance: "OnGrant",
+      tables: [{ schema: "public", name: table, keyColumn: "id" }],
+    },
   });
+  return { table, resource, boundary, evicted, expand };
+};
+
+/** Also opens the boundary, and grants the tokens 11 and 12 for the keys 1 and 2. */
+export const keyedTable = async (...args: Parameters<typeof installKeyedTable>) => {
+  const { table, resource, boundary, evicted, expand } = await installKeyedTable(...args);
   const { keys } = boundary;
   if (keys === undefined) throw new Error("the boundary has no keys");
   const grant = (key: string, token: number) => keys.advance(key, BigInt(token) as Token, `pod:a/${token}`);

@@ -8,6 +8,7 @@ declare
   home regnamespace := (select c.relnamespace from pg_class c where c.oid = $1);
 begin
   perform fenceline.register($1, $2);
+  perform fenceline.check_key_column($1, g.key_column) from fenceline.guarded g where g.relid = $1;
   for command in select * from fenceline.detached_triggers($2) loop
     execute command;
   end loop;

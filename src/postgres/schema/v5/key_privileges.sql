@@ -10,6 +10,6 @@ grant execute on function fenceline.advance_key(text, text, bigint, text, text),
   fenceline.reopen_keys(text, bigint, jsonb, text, text), fenceline.evict_key(text, text) to fenceline_issuer;
 grant execute on function fenceline.key_state(text), fenceline.key_marks(text) to fenceline_reader, fenceline_issuer, fenceline_admin;
 grant execute on function fenceline.guard_keys(regclass, text, name), fenceline.set_key_column(regclass, name),
-  fenceline.admit_keys(), fenceline.judge_truncate() to fenceline_admin;
+  fenceline.check_key_column(regclass, name), fenceline.admit_keys(), fenceline.judge_truncate() to fenceline_admin;
 -- A trigger condition is evaluated with the writer's privileges.
 grant execute on function fenceline.judge_key(text, oid, text, text) to public

@@ -15,6 +15,10 @@ begin
     perform fenceline.unknown($1, null);
   end if;
   for g in select * from fenceline.guarded x where x.resource = $1 order by x.name loop
+    if g.key_column is not null then
+      return query select g.name, r[1], r[2], r[3] from fenceline.probe_keys(m, g.relid, g.key_column) r;
+      continue;
+    end if;
     results := '{}';
     foreach token in array array[null, m.granted - 1, m.granted] loop
       begin

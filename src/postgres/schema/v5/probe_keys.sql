@@ -14,15 +14,15 @@ declare
   agreed text[];
 begin
   for condition in
-    select distinct case when t.tgenabled = 'A' and t.tgtype = e.type and t.tgattr::text = ''
-        and strpos(pg_get_triggerdef(t.oid), ' FOR EACH ROW WHEN (' || e.condition || ') EXECUTE ') > 0 then e.condition else 'false' end
-      from fenceline.expected_triggers($2, m.resource) e left join pg_trigger t on t.tgrelid = e.relid and t.tgname = e.name
+    with changed as materialized (select * from fenceline.trigger_changes($2, m.resource))
+    select distinct case when c.problem is null then e.condition else 'false' end
+      from fenceline.expected_triggers($2, m.resource) e left join changed c on (c.relid, c.name) = (e.relid, e.name)
       where e.condition is not null
   loop
     results := '{}';
     foreach token in array array[null, 1, 2] loop
       begin
-        perform set_config('fenceline.probe', 'on', true);
+        perform set_config('fenceline.probe', 'on', true), fenceline.check_key_column($2, $3);
         loop
           insert into fenceline.key_mark (resource, key, granted, attempt, home)
             values (m.resource, scratch, 2, 'probe', coalesce(m.home, fenceline.identity())) on conflict do nothing;

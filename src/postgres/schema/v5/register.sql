@@ -53,7 +53,12 @@ begin
   delete from fenceline.guarded g where g.relid = $1 and parse_ident(g.name) <> parse_ident($1::text)
     and not exists (select from pg_trigger t where t.tgrelid = $1 and t.tgname = 'fenceline_statement'
       and t.tgargs = convert_to(g.resource, getdatabaseencoding()) || '\x00');
-  insert into fenceline.guarded (relation, name, resource) values ($1, $1::text, $2)
+  -- A restored table keeps the key column of its triggers, and a replacement takes that of its predecessor.
+  insert into fenceline.guarded (relation, name, resource, key_column) values ($1, $1::text, $2, coalesce(
+      (select a.attname from pg_trigger t join pg_depend d on d.classid = 'pg_trigger'::regclass and d.objid = t.oid
+        join pg_attribute a on (a.attrelid, a.attnum) = (d.refobjid, d.refobjsubid)
+        where t.tgrelid = $1 and t.tgname = 'fenceline_key_insert' and a.attnum > 0 limit 1),
+      (select g.key_column from fenceline.guarded g where parse_ident(g.name) = parse_ident($1::text) limit 1)))
     on conflict on constraint guarded_pkey do update set name = excluded.name;
   -- A name stays with its resource when the table is replaced.
   select g.resource into held from fenceline.guarded g where parse_ident(g.name) = parse_ident($1::text) and g.resource <> $2 limit 1;
