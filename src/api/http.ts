@@ -82,6 +82,11 @@ export const acquireResponse = z.object({
     .describe(
       "Whether the boundary already rejects all lower tokens. False with `OnFirstWrite` and without a boundary.",
     ),
+  boundary: z.string().optional().describe("Type of the boundary."),
+  connectionTokens: z
+    .boolean()
+    .optional()
+    .describe("True if the boundary accepts the token in PostgreSQL connection options."),
   openEffects: z
     .int()
     .optional()

@@ -35,6 +35,7 @@ export const resourceSpec = ({ metadata, spec, status }: FencedResource): Resour
   boundary: {
     type: spec.boundary.type,
     advance: spec.boundary.advance,
+    connectionTokens: spec.boundary.postgresql?.connectionTokens,
     text: JSON.stringify(spec.boundary),
     name: boundaryName(spec.boundary),
     trouble: findBoundaryError(status),

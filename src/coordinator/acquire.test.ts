@@ -24,6 +24,7 @@ describe("acquire", () => {
       renewAfterMs: 5_000,
       guarantee: "Advisory",
       advanced: false,
+      boundary: "None",
     });
     const { object, view } = await world.lease();
     expect(object.spec).toMatchObject({

@@ -212,6 +212,8 @@ const buildGrant = async (
     configuredDurationMs: resource.durationSeconds * 1000,
     guarantee: resource.guarantee,
     advanced,
+    boundary: resource.boundary.type,
+    connectionTokens: resource.boundary.connectionTokens,
     openEffects: effects?.open,
   };
 };

@@ -146,6 +146,8 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onRefu
       configuredDurationMs: granted.configuredDurationMs,
       guarantee: granted.guarantee,
       advanced: granted.advanced,
+      boundary: granted.boundary,
+      connectionTokens: granted.connectionTokens,
       openEffects: granted.openEffects,
     });
   });

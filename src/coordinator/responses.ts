@@ -55,6 +55,9 @@ export interface Granted {
   guarantee: Guarantee;
   /** Whether the boundary already rejects all lower tokens. */
   advanced: boolean;
+  /** The type of the boundary. */
+  boundary: string;
+  connectionTokens: boolean | undefined;
   /** Number of unresolved side effects left by earlier holders. Undefined if no count is available. */
   openEffects: number | undefined;
 }

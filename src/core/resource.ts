@@ -26,6 +26,8 @@ export interface ResourceSpec {
     /** `None`, or a type in the boundary registry. */
     type: string;
     advance: "OnGrant" | "OnFirstWrite";
+    /** Whether the boundary accepts tokens in connection options. */
+    connectionTokens?: boolean | undefined;
     /** The canonical serialization of `spec.boundary`, used in the boundary hash. */
     text: string;
     /** The boundary's display name. */
