@@ -2,12 +2,9 @@
 import { gatewayUrl } from "../gateway-url.ts";
 import { tokenKubeconfig } from "../objects/exec-feature.ts";
 import type { Contribute, ExecContext, ExecFeature } from "./feature.ts";
+import { connectionTokens, tokenVariables } from "./tokens.ts";
 
-const tokenVariables: ExecFeature =
-  () =>
-  ([{ token, resource }]) => ({ FENCELINE_TOKEN: token.toString(), FENCELINE_RESOURCE: resource });
-
-const features: readonly ExecFeature[] = [tokenVariables, gatewayUrl, tokenKubeconfig];
+const features: readonly ExecFeature[] = [tokenVariables, connectionTokens, gatewayUrl, tokenKubeconfig];
 
 /** @throws CliError if a feature rejects its input. */
 export const prepareEnvironment = async (context: ExecContext): Promise<Contribute> => {

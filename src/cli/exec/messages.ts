@@ -1,7 +1,20 @@
 /** The progress lines that `exec` prints. */
+import { guaranteeMeaning } from "../../api/names.ts";
 import type { ReleaseEnd } from "../../holder/holder.ts";
 import type { HoldView } from "../../holder/lease.ts";
 import { unreachableCause, type WaitEnd } from "../../holder/wait.ts";
+import type { CommandGrant } from "./feature.ts";
+
+export const reportGrant = (
+  { resource, token, guarantee, openEffects }: CommandGrant,
+  say: (text: string) => void,
+): void => {
+  say(
+    `granted token ${token} (${guarantee === "Advisory" ? `Advisory: ${guaranteeMeaning.Advisory}` : guarantee})`,
+  );
+  if (openEffects !== undefined && openEffects > 0)
+    say(`unresolved effects from previous holders: ${openEffects}: see fenceline effects list ${resource}`);
+};
 
 export const reportRelease = (
   released: ReleaseEnd,
