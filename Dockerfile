@@ -2,11 +2,12 @@
 #
 #     docker build -t fenceline .      (or podman build, buildah bud)
 #
-# BUILDER needs Node 24 and npm. BASE needs only Node 24, as `node` on its PATH.
+# BUILDER needs Node 24 and npm, and GO_BUILDER needs Go 1.25 or newer. BASE needs only Node 24, as `node` on its PATH.
 ARG BUILDER=docker.io/library/node:24-slim
+ARG GO_BUILDER=docker.io/library/golang:1.26
 ARG BASE=docker.io/library/node:24-slim
 
-# The bundle is plain JavaScript and the last stage runs no command, so cross-builds need no emulation.
+# The bundle is plain JavaScript, Go cross-compiles and the last stage runs no command, so cross-builds need no emulation.
 FROM --platform=$BUILDPLATFORM ${BUILDER} AS dependencies
 WORKDIR /build
 COPY .npmrc package.json package-lock.json ./
@@ -17,6 +18,12 @@ FROM --platform=$BUILDPLATFORM dependencies AS build
 COPY . .
 RUN ["node", "node_modules/rolldown/bin/cli.mjs", "--config", "--environment", "ESM_ONLY:1"]
 
+FROM --platform=$BUILDPLATFORM ${GO_BUILDER} AS launcher
+ARG TARGETARCH
+ENV CGO_ENABLED=0 GOARCH=${TARGETARCH}
+COPY launcher /build
+RUN ["go", "-C", "/build", "build", "-trimpath", "-ldflags=-s -w"]
+
 FROM ${BASE}
 ARG VERSION=0.0.0
 ARG REVISION=unknown
@@ -26,10 +33,12 @@ LABEL org.opencontainers.image.title="fenceline" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
 COPY --from=build /build/LICENSE /build/dist/THIRD-PARTY-NOTICES.txt /licenses/
+COPY --from=launcher /usr/local/go/LICENSE /licenses/GO-LICENSE
 WORKDIR /app
 COPY --from=build /build/package.json ./
 COPY --from=build /build/bin ./bin
 COPY --from=build /build/dist ./dist
+COPY --from=launcher /build/launcher ./launcher
 ENV NODE_ENV=production
 USER 65532:65532
 # Controller and coordinator: 8443 and 9464. Agent: 7474.

@@ -49,10 +49,20 @@ spec:
       message: "its pods will be rejected: name the resources in the annotation fenceline.dev/resources of the pod template"
     - expression: size(variables.resources) <= 8 && variables.resources.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
       message: "its pods will be rejected: fenceline.dev/resources of the pod template is invalid: give 1 to 8 names of FencedResources, comma-separated"
-    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
+    - expression: variables.template.?metadata.?annotations.orValue({}).all(key, !key.startsWith('fenceline.dev/') || key in ['fenceline.dev/resources', 'fenceline.dev/on-loss', 'fenceline.dev/wait', 'fenceline.dev/wait-timeout', 'fenceline.dev/containers', 'fenceline.dev/proxies', 'fenceline.dev/yield-after', 'fenceline.dev/gateway', 'fenceline.dev/key', 'fenceline.dev/key-from', 'fenceline.dev/connection-tokens', 'fenceline.dev/agent-cpu', 'fenceline.dev/agent-memory'])
       message: "its pods will be rejected: an annotation fenceline.dev/… of the pod template is unknown: check its spelling"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/gateway'].orValue('').split(',').map(name, name.trim()).filter(name, name != '').all(name, name in variables.resources)
       message: "its pods will be rejected: fenceline.dev/gateway of the pod template must list resources from fenceline.dev/resources"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/key'].orValue('0') != '' && size(bytes(variables.template.?metadata.?annotations[?'fenceline.dev/key'].orValue('0'))) <= 256
+      message: "its pods will be rejected: fenceline.dev/key of the pod template is invalid: give 1 to 256 bytes of well-formed UTF-8 without NUL"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/key-from'].orValue('JobIndex').matches('^(?:JobIndex|StatefulSetOrdinal|label:[\\w./-]+)$')
+      message: "its pods will be rejected: fenceline.dev/key-from of the pod template is invalid: give JobIndex, StatefulSetOrdinal or label:NAME"
+    - expression: "'' in [variables.template.?metadata.?annotations[?'fenceline.dev/key-from'].orValue(''), variables.template.?metadata.?annotations[?'fenceline.dev/key'].orValue('')]"
+      message: "its pods will be rejected: fenceline.dev/key and fenceline.dev/key-from are both set: remove one of them"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/connection-tokens'].orValue('PGOPTIONS').matches('^ *[A-Za-z_][\\w.-]* *(, *[A-Za-z_][\\w.-]* *)*$') && !(variables.template.?metadata.?annotations[?'fenceline.dev/connection-tokens'].orValue('PGOPTIONS') in ['true', 'false'])
+      message: "its pods will be rejected: fenceline.dev/connection-tokens of the pod template is invalid: give PGOPTIONS or the names of environment variables with database URLs, comma-separated"
+    - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/connection-tokens'].orValue('') == '' || variables.wait != 'Start' && variables.template.spec.containers.all(c, has(c.command) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, has(c.command) || !(c.name in variables.covered))"
+      message: "its pods will be rejected: fenceline.dev/connection-tokens wraps the command of each container that receives the token: set command in each, and use a fenceline.dev/wait other than Start"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('Terminate') in ['Terminate', 'Report']
       message: "its pods will be rejected: fenceline.dev/on-loss of the pod template is invalid: give Terminate or Report"
     - expression: variables.template.?metadata.?annotations[?'fenceline.dev/wait'].orValue('Block') in ['Block', 'Fail', 'Start', 'Skip']
@@ -81,6 +91,8 @@ spec:
       message: "its pods will be rejected: the agent runs on Linux. Remove the label fenceline.dev/inject"
     - expression: "variables.template.?metadata.?annotations[?'fenceline.dev/on-loss'].orValue('') == 'Report' || variables.template.spec.containers.all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || (size(variables.covered) > 0 ? !(c.name in variables.covered) : c.name in variables.proxies)) && variables.template.spec.?initContainers.orValue([]).all(c, !has(c.livenessProbe) || has(c.livenessProbe.httpGet) && !has(c.livenessProbe.httpGet.host) || has(c.livenessProbe.tcpSocket) && !has(c.livenessProbe.tcpSocket.host) || !(c.name in variables.covered))"
       message: "a container has a livenessProbe that the agent cannot forward, so it is not stopped when the lease is lost: use an httpGet or tcpSocket probe without host, or watch the lease state"
+    - expression: variables.template.?metadata.?annotations[?'fenceline.dev/key-from'].orValue('') != 'JobIndex' || object.spec.jobTemplate.spec.?completionMode.orValue('') == 'Indexed'
+      message: "its pods will be rejected: fenceline.dev/key-from: JobIndex needs an index: set completionMode to Indexed"
     - expression: object.spec.jobTemplate.spec.?podReplacementPolicy.orValue('') == 'Failed'
       message: "a replacement would start, and wait, while the old pod is still terminating: set podReplacementPolicy to Failed"
     - expression: variables.template.spec.?restartPolicy.orValue('') == 'Never'

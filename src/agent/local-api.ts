@@ -54,9 +54,7 @@ const stream = (hold: ResourceHold, response: ServerResponse, deps: LocalDeps): 
     const now = [seen.state, seen.token, seen.reason].join();
     if (now === sent) return;
     sent = now;
-    response.write(
-      `event: state\ndata: ${JSON.stringify(toHoldingBody(hold.resource, seen, deps.moments))}\n\n`,
-    );
+    response.write(`event: state\ndata: ${JSON.stringify(toHoldingBody(hold, seen, deps.moments))}\n\n`);
   };
   let cancel: (() => void) | undefined;
   const keepAlive = (): void => {
@@ -115,7 +113,7 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
     const [path = ""] = url.split("?");
     const asked = `${method} ${path}`;
     if (asked === "GET /v1/holdings") {
-      const holdings = podHolds.holds.map((hold) => toHoldingBody(hold.resource, hold.view(), moments));
+      const holdings = podHolds.holds.map((hold) => toHoldingBody(hold, hold.view(), moments));
       return sendJson(response, 200, { holdings });
     }
     if (asked === "POST /v1/gate") return void gate(deps, response);
@@ -128,7 +126,7 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
     if (hold !== undefined)
       switch (`${method} ${verb}`) {
         case "GET ":
-          return sendJson(response, 200, toHoldingBody(hold.resource, hold.view(), moments));
+          return sendJson(response, 200, toHoldingBody(hold, hold.view(), moments));
         case "GET check":
           return check(hold, response);
         case "GET events":

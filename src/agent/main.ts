@@ -13,6 +13,7 @@ import { makeLifecycle, type ProcessLike } from "../runtime/lifecycle.ts";
 import { makeLineLogger } from "../runtime/line-logger.ts";
 import type { Moments } from "../runtime/moment.ts";
 import { makeAppFiles, makeSkipMarker } from "./files.ts";
+import { installLauncher, makeTokenPublisher } from "./launcher.ts";
 import { serveLocalApi } from "./local-api.ts";
 import { openSavedHolds } from "./saved-holds.ts";
 import { serveProbes } from "./probes.ts";
@@ -74,6 +75,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
       random,
       log,
       label: config.label,
+      key: config.key,
     }),
   );
   const [hold] = holds;
@@ -90,6 +92,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
           random,
           log,
         });
+  if (config.launcher !== undefined) installLauncher(config.launcher, config.dir);
   const skip = makeSkipMarker(config.dir);
   const podHolds = makePodHolds({
     ...config,
@@ -102,7 +105,11 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
     log,
     startGate: config.startGateDir === undefined ? undefined : makeStartGate(config.startGateDir, log),
     readPod: makePodReader({ http, clock }),
-    stopsOnLoss: config.onLoss === "Terminate" && ![...config.probeTargets.values()].includes(null),
+    publishTokens: config.connectionTokens ? makeTokenPublisher(config.dir, holds, log) : undefined,
+    // A process keeps its connection tokens, so a new lease is useless until it has exited.
+    stopsOnLoss:
+      config.connectionTokens ||
+      (config.onLoss === "Terminate" && ![...config.probeTargets.values()].includes(null)),
   });
   const followGrants =
     config.gateway &&

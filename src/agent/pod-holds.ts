@@ -51,6 +51,8 @@ export interface PodHolds {
 
 export interface PodHoldsDeps extends PodWatchDeps {
   startGate: StartGate | undefined;
+  /** Updates the connection tokens, before the start gate opens. */
+  publishTokens?: ((mayStart: boolean) => void) | undefined;
   holds: readonly ResourceHold[];
   saved: SavedHolds;
   skip: SkipMarker;
@@ -124,6 +126,7 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   /** Brings the start gate and the pod watch in line with the current state. */
   const sync = (): void => {
     const isUsable = phase === "complete" && holds.every((hold) => isLive(hold.view()) && !hold.finished());
+    deps.publishTokens?.(isUsable);
     startGate?.set(isUsable || phase === "skipped" || needsPostStart);
     if (changing || !opened || (phase !== "asking" && phase !== "complete")) return;
     const lost = lostHold();

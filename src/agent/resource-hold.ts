@@ -8,6 +8,7 @@ import type { LossReason } from "../core/loss.ts";
 import type { HeldBody } from "../holder/client.ts";
 import type { Holder, HolderAttempt, ReleaseEnd } from "../holder/holder.ts";
 import type { HoldView } from "../holder/lease.ts";
+import type { LockRef } from "../holder/lock-order.ts";
 import type { WaitEnd } from "../holder/wait.ts";
 import type { Grant } from "../holder/wire.ts";
 import type { Random } from "../runtime/clock.ts";
@@ -26,6 +27,7 @@ export interface ResourceHoldDeps {
   log: Logger;
   /** The holder's display name. */
   label: string | undefined;
+  key?: string | undefined;
 }
 
 export interface ResourceHold {
@@ -33,6 +35,7 @@ export interface ResourceHold {
   readonly name: string;
   /** `namespace/name`. */
   readonly resource: string;
+  readonly key: string | undefined;
   view(): HoldView;
   /** The attempt and its token, while it has one. */
   held(): HeldBody | undefined;
@@ -65,7 +68,7 @@ const endReason = ({ state, reason }: HoldView): LossReason | undefined => {
 };
 
 export const makeResourceHold = (namespace: string, name: string, deps: ResourceHoldDeps): ResourceHold => {
-  const { holder, saved, moments, files, random, log } = deps;
+  const { holder, saved, moments, files, random, log, key } = deps;
   const resource = `${namespace}/${name}`;
   const listeners = new Set<(view: HoldView) => void>();
   let current: HolderAttempt | undefined;
@@ -91,7 +94,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
     files.write({
       state: seen.state,
       token: seen.token?.toString(),
-      holding: `${JSON.stringify(toHoldingBody(resource, seen, moments))}\n`,
+      holding: `${JSON.stringify(toHoldingBody({ resource, key }, seen, moments))}\n`,
     });
 
   // Save a grant before the application sees it, but expose a loss before saving it.
@@ -174,6 +177,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
   return {
     name,
     resource,
+    key,
     view,
     held() {
       const { token } = view();
@@ -197,6 +201,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
         log.info({ resource, attempt, token: savedHold.grant.token, safeForMs }, "restoring a saved lease");
         const holding = holder.hold({
           resource,
+          key,
           attempt: savedHold.attempt,
           label: deps.label,
           resume: { grant: savedHold.grant, safeForMs },
@@ -218,7 +223,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       idleView = { state: "waiting", safeForMs: 0 };
       settle();
       const holding = holder.hold(
-        { resource, attempt: own, label: deps.label, waitMs, contactMs, onTerm },
+        { resource, key, attempt: own, label: deps.label, waitMs, contactMs, onTerm },
         signal,
       );
       attach(holding);
@@ -229,6 +234,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
         log.info(
           {
             resource,
+            key,
             attempt: own,
             holder: end.holder,
             traceId: deriveTraceId(own),
@@ -274,8 +280,9 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
 };
 
 /** The holding object of the HTTP API and `holding.json`. */
-export const toHoldingBody = (resource: string, seen: HoldView, moments: Moments) => ({
+export const toHoldingBody = ({ resource, key }: LockRef, seen: HoldView, moments: Moments) => ({
   resource,
+  ...(key === undefined ? {} : { key }),
   state: seen.state,
   token: seen.token?.toString() ?? null,
   guarantee: seen.guarantee ?? null,

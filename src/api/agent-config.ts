@@ -2,6 +2,7 @@
  * The contract between the webhook and the agent, described in docs/guides/sidecar.md. It is parsed by hand because the
  * agent loads no library.
  */
+import { isLockKey, keyRequirement } from "../core/lock-key.ts";
 import type { Environment } from "./environment.ts";
 
 export { agentContainer, gateContainer } from "../core/pod-roles.ts";
@@ -37,6 +38,11 @@ export const appDir = "/var/run/fenceline";
  * underscore prevents a collision with a resource name.
  */
 export const skippedFile = "pod_skipped";
+/** In {@link appDir}: the executable that wraps container commands, and the connection tokens that it reads. */
+export const launcherFile = "pod_launcher";
+export const tokensFile = "pod_tokens";
+/** The launcher's path in Fenceline's image. */
+export const launcherSource = "/app/launcher";
 /** The agent's private emptyDir. It stores attempt, token and deadline, so a restarted agent can evaluate its lease. */
 export const stateDir = "/var/lib/fenceline";
 
@@ -59,6 +65,9 @@ export const appEnv = {
   dir: "FENCELINE_DIR",
   agentUrl: "FENCELINE_AGENT_URL",
   gatewayUrl: "FENCELINE_GATEWAY_URL",
+  key: "FENCELINE_KEY",
+  /** The environment variables to which the launcher adds connection tokens. */
+  connectionVariables: "FENCELINE_CONNECTION_VARIABLES",
 } as const;
 
 export const waitModes = ["Block", "Fail", "Start", "Skip"] as const;
@@ -80,6 +89,12 @@ export const agentEnv = {
   namespace: "FENCELINE_NAMESPACE",
   /** One to eight resource names in the pod's namespace, separated by commas. */
   resources: "FENCELINE_RESOURCES",
+  /** The key to lock in each resource. Default: none. */
+  key: appEnv.key,
+  /** The executable to copy to {@link launcherFile}. Default: none. */
+  launcher: "FENCELINE_LAUNCHER",
+  /** Set if the pod uses connection tokens. */
+  connectionVariables: appEnv.connectionVariables,
   /** One of {@link waitModes}; default `Block`. */
   wait: "FENCELINE_WAIT",
   /** Whole seconds, 1 … 604800. Default: no timeout. */
@@ -123,6 +138,9 @@ export interface AgentConfig {
   namespace: string;
   /** Sorted and deduplicated. */
   resources: readonly string[];
+  key: string | undefined;
+  launcher: string | undefined;
+  connectionTokens: boolean;
   wait: Wait;
   waitTimeoutMs: number | undefined;
   onLoss: LossAction;
@@ -219,10 +237,16 @@ export const readAgentConfig = (env: Environment): AgentConfig => {
     throw new AgentConfigError(
       `${agentEnv.task}=${task}: give the name of a FencedTask, one resource, and a ${agentEnv.wait} other than Start`,
     );
+  const key = readOptional(agentEnv.key);
+  if (key !== undefined && !isLockKey(key))
+    throw new AgentConfigError(`${agentEnv.key} is not a valid key: give ${keyRequirement}`);
   return {
     server,
     namespace,
     resources,
+    key,
+    launcher: readOptional(agentEnv.launcher),
+    connectionTokens: readOptional(agentEnv.connectionVariables) !== undefined,
     wait,
     waitTimeoutMs: seconds === undefined ? undefined : seconds * 1000,
     onLoss: oneOf(agentEnv.onLoss, lossActions, "Terminate"),

@@ -17,6 +17,9 @@ export const podAnnotations = {
   proxies: proxiesAnnotation,
   yieldAfter: `${group}/yield-after`,
   gateway: `${group}/gateway`,
+  key: `${group}/key`,
+  keyFrom: `${group}/key-from`,
+  connectionTokens: `${group}/connection-tokens`,
   agentCpu: `${group}/agent-cpu`,
   agentMemory: `${group}/agent-memory`,
 } as const;
@@ -37,8 +40,9 @@ export const webhookName = `inject.${group}`;
 /** Maximum size of an AdmissionReview. */
 export const maxReviewBytes = 524_288;
 
-/** Formats of numeric annotations, shared with the admission policies. */
+/** Formats of annotations, shared with the admission policies. */
 export const annotationPatterns = {
+  keyFrom: /^(?:JobIndex|StatefulSetOrdinal|label:[\w./-]+)$/,
   seconds: /^[1-9]\d{0,5}$/,
   cpu: /^(?:(\d{1,4})m|(\d(?:\.\d{1,3})?))$/,
   memory: /^(\d{1,3})Mi$/,
@@ -46,6 +50,8 @@ export const annotationPatterns = {
 
 /** Longest `wait-timeout`, in seconds: a week. */
 export const maxWaitTimeoutSeconds = 604_800;
+
+export const keyFromMessage = "give JobIndex, StatefulSetOrdinal or label:NAME";
 
 export const defaultYieldSeconds = 60;
 export const yieldMessage = `give whole seconds from 1 to ${maxWaitTimeoutSeconds}, or Never`;

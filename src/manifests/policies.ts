@@ -18,7 +18,8 @@ import {
 } from "../api/names.ts";
 import { keyPolicies } from "./key-policies.ts";
 import { guardedObjectPolicy, objectListPolicy } from "./object-policies.ts";
-import { podPolicy, warningPolicies } from "./pod-policies.ts";
+import { podPolicy } from "./pod-policies.ts";
+import { warningPolicies } from "./workload-warnings.ts";
 import { both, cel, manifest, annotationValue, type Policy, same } from "./policy.ts";
 import { boundarySections } from "../api/boundary-spec.ts";
 import { secretChecks } from "./secret-checks.ts";

@@ -1,8 +1,7 @@
-/** Changes to the pod's own containers: the token, the start gate, the liveness probe and the `Skip` wrapper. */
-import { isDeepStrictEqual } from "node:util";
+/** Changes to the pod's own containers: the token, the start gate and the liveness probe. */
 import { z } from "zod";
 import { probePaths, probePort, type ProbeTarget, probeVariable } from "../api/agent-config.ts";
-import { type Container, podAnnotations } from "../api/injection.ts";
+import type { Container } from "../api/injection.ts";
 import { sanitizeForDisplay } from "../api/text.ts";
 import type { PodMember } from "../core/pod-roles.ts";
 import { type Operation, setEntries } from "./json-patch.ts";
@@ -13,10 +12,9 @@ import {
   livenessProbe,
   type PodOptions,
   postStart,
-  skipGuard,
+  sharedVariables,
   startGateMount,
 } from "./patch-parts.ts";
-import { InjectionRefused } from "./pod-options.ts";
 
 export interface ContainerPatch {
   operations: Operation[];
@@ -25,38 +23,7 @@ export interface ContainerPatch {
   variables?: { name: string; value: string }[];
 }
 
-const pathTo = ({ list, index }: PodMember<Container>): string => `/spec/${list}/${index}`;
-
-const guard = skipGuard();
-/** Some shells drop environment variables with other names. */
-const shellName = /^[A-Za-z_]\w*$/;
-
-/**
- * Wraps a container's command for `wait: Skip`.
- * @throws {InjectionRefused} if the container cannot be skipped.
- */
-export const patchSkip = (member: PodMember<Container>, podRestartPolicy = "Always"): Operation[] => {
-  const { name, command, env, volumeMounts, restartPolicy = podRestartPolicy } = member.container;
-  const path = pathTo(member);
-  const skip = `${podAnnotations.wait}: Skip`;
-  const reject = (what: string): never => {
-    throw new InjectionRefused(`container ${sanitizeForDisplay(name)} ${what}`);
-  };
-  if (member.role === "application" && restartPolicy === "Always")
-    reject(`is restarted whenever it exits, and ${skip} makes it exit: set restartPolicy to Never`);
-  if (!command || command.length === 0)
-    return reject(`has no command for ${skip} to wrap: set command to the ENTRYPOINT of its image`);
-  const invalid = env?.find((each) => !shellName.test(String(each["name"])));
-  if (invalid !== undefined)
-    reject(
-      `has the variable ${sanitizeForDisplay(String(invalid["name"]))}, which would be lost with ${skip}: use only letters, digits and _ in its name`,
-    );
-  const missing = isDeepStrictEqual(command.slice(0, guard.length), guard) ? [] : guard;
-  return [
-    ...(member.fenced ? [] : setEntries(`${path}/volumeMounts`, volumeMounts, [appMount])),
-    ...missing.toReversed().map((value): Operation => ({ op: "add", path: `${path}/command/0`, value })),
-  ];
-};
+export const pathTo = ({ list, index }: PodMember<Container>): string => `/spec/${list}/${index}`;
 
 /** The agent only probes its own pod, so a probe with a `host` is not forwarded. */
 const socketSchema = z.object({ port: z.union([z.int(), z.string()]), host: z.literal("").optional() });
@@ -142,7 +109,11 @@ export const patchFenced = (
       appMount.name,
       startGateMount.name,
     ]),
-    ...setEntries(`${path}/env`, container.env, [...appVariables, ...extraVariables]),
+    ...setEntries(`${path}/env`, container.env, [
+      ...appVariables,
+      ...sharedVariables(options),
+      ...extraVariables,
+    ]),
   ];
   // Kubernetes allows neither hooks nor probes on ordinary init containers.
   if (role === "init") return { operations };

@@ -258,8 +258,7 @@ describe("wait: Skip", () => {
     args: ["--all"],
   });
   const app = named("app");
-  const script = expect.stringContaining('exec "$@"');
-  const guarded = ["/bin/sh", "-c", script, "fenceline", "run", "$(JOB)"];
+  const guarded = ["/var/run/fenceline/pod_launcher", "run", "$(JOB)"];
 
   test("wraps the command of every container except sidecars", () => {
     const { pod, warnings } = injected(
@@ -294,7 +293,6 @@ describe("wait: Skip", () => {
   test.each<[Partial<TestPod["spec"]>, string]>([
     [{ containers: [plain] }, "container app has no command"],
     [{ containers: [app], initContainers: [{ name: "first" }] }, "container first has no command"],
-    [{ containers: [{ ...app, env: [{ name: "db.url" }] }] }, "has the variable db.url, which would be lost"],
     [{ containers: [app], restartPolicy: "Always" }, "set restartPolicy to Never"],
   ])("rejects %j", (spec, message) => {
     expect(refusal(skip(spec))).toContain(message);

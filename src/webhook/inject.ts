@@ -15,10 +15,11 @@ import { assignRoles } from "../core/pod-roles.ts";
 import { patchAgent, selectLeading } from "./agent-patch.ts";
 import { sizeAgent } from "./agent-resources.ts";
 import { checkConflicts } from "./conflicts.ts";
-import { patchFenced, patchSkip } from "./container-patch.ts";
+import { patchFenced } from "./container-patch.ts";
 import { gatewayVariables } from "./gateway-url.ts";
 import { type Operation, setEntries } from "./json-patch.ts";
-import { initContainers, type InjectionSettings, volumeNames, volumes } from "./patch-parts.ts";
+import { patchLauncher } from "./launcher-patch.ts";
+import { initContainers, type InjectionSettings, selectVolumes } from "./patch-parts.ts";
 import { InjectionRefused, readPodOptions } from "./pod-options.ts";
 
 export type { InjectionSettings } from "./patch-parts.ts";
@@ -43,22 +44,16 @@ const plan = (
   checkConflicts(pod, members, options);
   const resources = sizeAgent(members, options, settings, limits);
   const leading = selectLeading(members);
-  // A skipped pod runs nothing, including containers without the token. Sidecars and proxies cannot be made to exit.
-  const skipped = members.filter(
-    (member) =>
-      options.wait === "Skip" && ["init", "application"].includes(member.role) && !leading.includes(member),
-  );
   const gateway = gatewayVariables(pod, options, settings);
   const fenced = members
     .filter((member) => member.fenced)
     .map((member) => patchFenced(member, options, resources.cpuLimit, gateway.container(member.container)));
   const variables = [...gateway.agent, ...fenced.flatMap((each) => each.variables ?? [])];
-  const neededVolumes = volumes.filter(
-    ({ name }) => name !== volumeNames.startGate || options.wait !== "Start",
-  );
   const patch = [
-    ...setEntries("/spec/volumes", pod.spec.volumes, neededVolumes),
-    ...skipped.flatMap((member) => patchSkip(member, pod.spec.restartPolicy)),
+    ...setEntries("/spec/volumes", pod.spec.volumes, selectVolumes(options)),
+    ...members
+      .filter((member) => !leading.includes(member))
+      .flatMap((member) => patchLauncher(member, options, pod.spec.restartPolicy)),
     ...fenced.flatMap(({ operations }) => operations),
     ...patchAgent(members, initContainers(settings, options, resources, variables)),
   ];

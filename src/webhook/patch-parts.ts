@@ -10,11 +10,11 @@ import {
   appEnv,
   gateArgs,
   gateContainer,
+  launcherSource,
   localPort,
   type LossAction,
   probePaths,
   probePort,
-  skippedFile,
   startedPath,
   startGateDir,
   startGateLink,
@@ -45,6 +45,10 @@ export interface InjectionSettings {
 /** Per-pod options from annotations and labels. */
 export interface PodOptions {
   resources: readonly string[];
+  /** The key to lock in each resource. */
+  key: string | undefined;
+  /** The environment variables that carry connection tokens, comma-separated. */
+  connectionVariables: string | undefined;
   wait: Wait;
   /** Seconds. */
   waitTimeout: number | undefined;
@@ -76,8 +80,7 @@ const cpuText = (milli: number): string => (milli % 1000 === 0 ? String(milli / 
 const inMemory = { emptyDir: { medium: "Memory", sizeLimit: "1Mi" } };
 
 /** The kubelet refreshes both the one-hour bearer token and the CA bundle while the pod runs. */
-export const volumes: readonly { name: string }[] = [
-  { name: volumeNames.app, ...inMemory },
+const agentVolumes: readonly { name: string }[] = [
   { name: volumeNames.state, ...inMemory },
   {
     name: volumeNames.credential,
@@ -89,7 +92,21 @@ export const volumes: readonly { name: string }[] = [
       ],
     },
   } as { name: string },
-  { name: volumeNames.startGate, ...inMemory },
+];
+const appVolume = { name: volumeNames.app, ...inMemory };
+const appVolumeWithLauncher = { ...appVolume, emptyDir: { ...inMemory.emptyDir, sizeLimit: "4Mi" } };
+const gateVolume = { name: volumeNames.startGate, ...inMemory };
+
+/** Every volume that injection can add. */
+export const volumes = [appVolume, appVolumeWithLauncher, ...agentVolumes, gateVolume];
+
+const needsLauncher = ({ wait, connectionVariables }: PodOptions): boolean =>
+  wait === "Skip" || connectionVariables !== undefined;
+
+export const selectVolumes = (options: PodOptions): { name: string }[] => [
+  needsLauncher(options) ? appVolumeWithLauncher : appVolume,
+  ...agentVolumes,
+  ...(options.wait === "Start" ? [] : [gateVolume]),
 ];
 
 /** The int32 maximum that Kubernetes accepts for counts and seconds (68 years). */
@@ -129,15 +146,13 @@ export const appVariables: readonly { name: string; value: string }[] = [
   { name: appEnv.agentUrl, value: `http://127.0.0.1:${localPort}` },
 ];
 
-/**
- * The command wrapper for `wait: Skip`. If the agent wrote the skip marker, it prints it and exits 0. Otherwise it uses
- * `exec`, preserving the PID, arguments, signals and exit code. It contains nothing that the kubelet would expand.
- */
-export const skipGuard = (note = `${appDir}/${skippedFile}`): readonly string[] => [
-  "/bin/sh",
-  "-c",
-  `if [ -e ${note} ]; then read -r why <${note}; printf '%s\\n' "$why"; exit 0; fi; exec "$@"`,
-  "fenceline",
+/** Environment variables for both the agent and the containers that receive the token. */
+export const sharedVariables = ({ key, connectionVariables }: PodOptions): typeof appVariables => [
+  // The kubelet expands `$(NAME)` in values, and reads `$$` as `$`.
+  ...(key === undefined ? [] : [{ name: appEnv.key, value: key.replaceAll("$", () => "$$") }]),
+  ...(connectionVariables === undefined
+    ? []
+    : [{ name: appEnv.connectionVariables, value: connectionVariables }]),
 ];
 
 /** Meets the `restricted` Pod Security Standard. */
@@ -210,6 +225,8 @@ export const initContainers = (
       { name: agentEnv.logLevel, value: settings.logLevel },
       field(agentEnv.inject, `metadata.labels['${injectLabel}']`),
       ...(hasStartGate ? [{ name: agentEnv.startGateDir, value: startGateDir }] : []),
+      ...(needsLauncher(options) ? [{ name: agentEnv.launcher, value: launcherSource }] : []),
+      ...sharedVariables(options),
       ...variables,
     ],
     ports: [{ name: "fenceline", containerPort: probePort, protocol: "TCP" }],

@@ -10,6 +10,7 @@ import {
 } from "../api/agent-config.ts";
 import {
   cpuMessage,
+  keyFromMessage,
   memoryMessage,
   podAnnotations,
   type PodToInject,
@@ -23,6 +24,8 @@ import {
 import { maxTaskNameLength } from "../api/fenced-task.ts";
 import { group, jobNameLabel, taskLabel } from "../api/names.ts";
 import { sanitizeForDisplay } from "../api/text.ts";
+import { variableListHint, variableListPattern } from "../core/connection-tokens.ts";
+import { isLockKey, keyRequirement } from "../core/lock-key.ts";
 import { splitNames } from "../core/pod-roles.ts";
 import type { PodOptions } from "./patch-parts.ts";
 
@@ -67,6 +70,53 @@ const readTask = (
       `an attempt at a FencedTask must be registered before the application starts: remove ${podAnnotations.wait}: Start, or the label ${taskLabel}`,
     );
   return { name, attempt: typeof job === "string" ? job : undefined };
+};
+
+/** The labels that the Job and StatefulSet controllers put on their pods. */
+const indexSources: Readonly<Record<string, { label: string; fix: string }>> = {
+  JobIndex: {
+    label: "batch.kubernetes.io/job-completion-index",
+    fix: "use a Job with completionMode: Indexed",
+  },
+  StatefulSetOrdinal: { label: "apps.kubernetes.io/pod-index", fix: "use a StatefulSet" },
+};
+
+/** A label is read at admission, so that relabelling cannot change the key of a restarted agent. */
+const readKey = (
+  annotations: Readonly<Record<string, string>>,
+  labels: Readonly<Record<string, unknown>>,
+): string | undefined => {
+  const { key, keyFrom } = podAnnotations;
+  const { [key]: literal, [keyFrom]: source } = annotations;
+  if (source === undefined) {
+    if (literal === undefined || isLockKey(literal)) return literal;
+    throw new InjectionRefused(`${key} is not a valid key: give ${keyRequirement}`);
+  }
+  if (literal !== undefined)
+    throw new InjectionRefused(`${key} and ${keyFrom} are both set: remove one of them`);
+  const given = `${keyFrom} is ${sanitizeForDisplay(source)}`;
+  if (!annotationPatterns.keyFrom.test(source)) throw new InjectionRefused(`${given}: ${keyFromMessage}`);
+  const { label, fix } = indexSources[source] ?? {
+    label: source.replace("label:", ""),
+    fix: "set it on the pod template",
+  };
+  const value = labels[label];
+  if (isLockKey(value)) return value;
+  throw new InjectionRefused(
+    `${given}, but the label ${sanitizeForDisplay(label)} is missing or empty: ${fix}`,
+  );
+};
+
+const readConnectionVariables = (text: string | undefined, wait: Wait): string | undefined => {
+  if (text === undefined) return undefined;
+  const key = podAnnotations.connectionTokens;
+  if (!variableListPattern.test(text) || text === "true" || text === "false")
+    throw new InjectionRefused(`${key} is "${sanitizeForDisplay(text)}": ${variableListHint}`);
+  if (wait === "Start")
+    throw new InjectionRefused(
+      `${key} needs the token before the application starts: remove ${podAnnotations.wait}: Start, or call fenceline.enter instead`,
+    );
+  return text.replaceAll(" ", "");
 };
 
 /** @throws {InjectionRefused} if a label or annotation is invalid. */
@@ -114,6 +164,8 @@ export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"])
   const resources = parseResources(named);
   return {
     resources,
+    key: readKey(ownAnnotations, labels ?? {}),
+    connectionVariables: readConnectionVariables(ownAnnotations[podAnnotations.connectionTokens], wait),
     wait,
     waitTimeout,
     task: readTask(labels ?? {}, resources, wait),
@@ -125,6 +177,10 @@ export const readPodOptions = ({ annotations, labels }: PodToInject["metadata"])
 };
 
 const parseResources = (text: string): string[] => {
+  if (text.includes("$("))
+    throw new InjectionRefused(
+      `${podAnnotations.resources} does not expand variables: for one lock per pod, name a resource with spec.keys and set ${podAnnotations.keyFrom}`,
+    );
   try {
     return readResources(text);
   } catch (error) {

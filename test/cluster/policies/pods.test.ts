@@ -262,6 +262,13 @@ describe("admission warnings for workloads", () => {
     [{ containers: "other" }],
     [{ containers: " , " }],
     [{ gateway: "true" }],
+    [{ key: "ü".repeat(129) }],
+    [{ key: "a", "key-from": "label:app" }],
+    [{ "key-from": "index" }],
+    [{ "key-from": "JobIndex" }],
+    [{ "connection-tokens": "PGOPTIONS" }],
+    [{ "connection-tokens": "true" }, { containers: [held] }],
+    [{ "connection-tokens": "PGOPTIONS", wait: "Start" }, { containers: [held] }],
     [{ "agent-cpu": "5m" }],
     [{ "agent-cpu": "1.001" }],
     [{ "agent-cpu": "one" }],
@@ -275,10 +282,17 @@ describe("admission warnings for workloads", () => {
     expect(await getWarnings("Job", [notes, spec ?? {}])).toContain("its pods will be rejected");
   });
 
+  test("does not warn about replicas that lock their own ordinal", async () => {
+    expect(await getWarnings("StatefulSet", [{ "key-from": "StatefulSetOrdinal" }], { replicas: 3 })).toBe(
+      "",
+    );
+  });
+
   test("does not warn about settings that the webhook accepts", async () => {
     for (const notes of [
       { resources: "a, b.c ,d-e,", "wait-timeout": "604800", "agent-cpu": "1", "agent-memory": "512Mi" },
       { "on-loss": "Report", wait: "Fail", containers: "app,", "agent-cpu": "0.5", "agent-memory": "48Mi" },
+      { key: "ü".repeat(128), "connection-tokens": "PGOPTIONS, db.url" },
       { wait: "Skip", "yield-after": "Never" },
       { containers: "migrate", proxies: "vpn", "yield-after": "30" },
     ]) {

@@ -1,9 +1,18 @@
 /**
  * Builds the project's Dockerfile with buildah. No image is pulled: the base images are assembled from this machine's
- * Node, npm and shared libraries. Results are cached by content.
+ * Node, npm, Go and shared libraries. Results are cached by content.
  */
 import { createHash } from "node:crypto";
-import { cpSync, existsSync, globSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { rm } from "node:fs/promises";
 import path from "node:path";
 import { cached, type ProgressReporter, reportToStderr, withProgress } from "./build.ts";
@@ -62,11 +71,23 @@ const buildDockerfile = async (storage: string, files: Files, ...flags: string[]
   const context = path.join(storage, "context");
   await rm(context, { recursive: true, force: true });
   writeFiles(context, files);
-  const images = [`--build-arg=BASE=${base}`, `--build-arg=BUILDER=${builder}`];
+  const images = [
+    `--build-arg=BASE=${base}`,
+    `--build-arg=BUILDER=${builder}`,
+    `--build-arg=GO_BUILDER=${builder}`,
+  ];
   await buildah(storage, ...bud, "--layers", ...images, ...flags, context);
 };
 
 const npmConfig = async (key: string) => (await exec("npm", ["config", "get", key], { cwd: root })).trim();
+
+const goEnv = async (key: string) => (await exec("go", ["env", key])).trim();
+
+/** The Go toolchain is too large to copy into the builder, and its cache already holds the standard library. */
+const goVolumes = async () => [
+  `--volume=${await goEnv("GOROOT")}:/goroot:ro`,
+  `--volume=${await goEnv("GOCACHE")}:/gocache`,
+];
 
 /** The base image has Node. The builder adds npm, set up for this machine's registry, and the bundler's libraries. */
 const buildBaseImages = async (storage: string): Promise<void> => {
@@ -79,6 +100,7 @@ const buildBaseImages = async (storage: string): Promise<void> => {
     path.join(context, "builder"),
     globSync(`${root}/node_modules/@rolldown/binding-*-gnu/*.node`),
   );
+  copy(path.join(await goEnv("GOROOT"), "LICENSE"), "builder/usr/local/go/LICENSE");
   const npmCli = realpathSync((await exec("sh", ["-c", "command -v npm"])).trim());
   copy(path.join(npmCli, "../.."), "builder/npm");
   writeFiles(
@@ -86,6 +108,7 @@ const buildBaseImages = async (storage: string): Promise<void> => {
     { "builder/usr/local/bin/npm": '#!/usr/local/bin/node\nrequire("/npm/bin/npm-cli.js");\n' },
     0o755,
   );
+  symlinkSync("/goroot/bin/go", path.join(context, "builder/usr/local/bin/go"));
   const npmrc = [`registry=${await npmConfig("registry")}`, "prefer-offline=true", "update-notifier=false"];
   const caFile = [await npmConfig("cafile"), process.env["NODE_EXTRA_CA_CERTS"] ?? ""].find(existsSync);
   if (caFile !== undefined) {
@@ -99,7 +122,7 @@ const buildBaseImages = async (storage: string): Promise<void> => {
     "base/tmp/.keep": "",
     "builder/root/.npmrc": npmrc.join("\n"),
     "base.containerfile": "FROM scratch\nCOPY base /\nENV PATH=/usr/local/bin:/usr/bin:/bin\n",
-    "builder.containerfile": `FROM ${base}\nCOPY builder /\n`,
+    "builder.containerfile": `FROM ${base}\nCOPY builder /\nENV GOROOT=/goroot GOCACHE=/gocache\n`,
   });
   for (const [name, image] of Object.entries({ base, builder }))
     await buildah(storage, ...bud, `--file=${context}/${name}.containerfile`, `--tag=${image}`, context);
@@ -135,7 +158,13 @@ export const buildImage = async (tag: string, say: ProgressReporter = reportToSt
   const folder = await cached("image", [storage, digest(files), tag], say, (folder) =>
     withProgress(`building the image ${tag}`, say, () =>
       withLock(`${storage}.lock`, async () => {
-        await buildDockerfile(storage, files, `--build-arg=VERSION=${tag}`, `--tag=${name}`);
+        await buildDockerfile(
+          storage,
+          files,
+          `--build-arg=VERSION=${tag}`,
+          `--tag=${name}`,
+          ...(await goVolumes()),
+        );
         await buildah(storage, "push", "--quiet", name, `docker-archive:${folder}/image.tar:${name}`);
         await buildah(storage, "rmi", "--prune");
       }),

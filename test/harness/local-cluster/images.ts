@@ -72,6 +72,15 @@ export const writeImages = (target: string): Promise<void> =>
     ],
   );
 
+/** Writes an image whose only file is the static executable `program`, in the root directory. */
+export const writeScratchImage = (target: string, name: string, program: string): Promise<void> => {
+  const fill = async (root: string) => {
+    await rm(path.join(root, "bin"), { recursive: true });
+    await copyFile(program, path.join(root, path.basename(program)));
+  };
+  return writeArchive(target, fill, [{ names: [name], config: {} }]);
+};
+
 const copyInto = (root: string, file: string) =>
   cp(file, path.join(root, file), { recursive: true, dereference: true });
 

@@ -51,7 +51,7 @@ const programs: Record<Purpose, readonly (readonly [program: string, use: string
         "python3-psycopg",
       ],
     ],
-    sdk: [["/usr/bin/pip3", "installs Stripe's Python SDK", "python3-pip"]],
+    sdk: [["/usr/bin/pip3", "installs Python SDKs and applications", "python3-pip"]],
     model: [
       ["spin", "checks the model of the protocol", "spin"],
       ["cc", "is needed to compile the Spin verifier", "gcc"],
@@ -150,15 +150,23 @@ export const missing = async (purpose: Purpose): Promise<Missing[]> => {
   if (process.platform !== "linux" || !existsSync("/proc/self/stat"))
     return [fact("linux", "the test cluster requires Linux")];
   if (purpose === "model" || purpose === "sdk") return missingPrograms(purpose);
-  if (purpose === "postgres") return [...missingPrograms("postgres"), ...missingServer()];
+  if (purpose === "postgres")
+    return [
+      ...missingPrograms("postgres"),
+      ...missingServer(),
+      ...missingPrograms("sdk"),
+      ...(await missingBuilder()),
+    ];
   const withNodes = purpose === "nodes" || purpose === "e2e";
-  const builds = withNodes || chooseCluster(process.env).kind === "build";
+  const builds = purpose !== "api" || chooseCluster(process.env).kind === "build";
   return [
     ...missingPrograms("api"),
     ...(builds ? await missingBuilder() : []),
     ...(withNodes ? [...missingPrograms("nodes"), ...(await missingPrivileges())] : []),
     // npm provides a PostgreSQL server but not its client programs.
-    ...(purpose === "cluster" || purpose === "e2e" ? [...missingPrograms(purpose), ...missingClient()] : []),
+    ...(purpose === "cluster" || purpose === "e2e"
+      ? [...missingPrograms(purpose), ...missingPrograms("sdk"), ...missingClient()]
+      : []),
   ];
 };
 

@@ -69,6 +69,23 @@ describe("the agent", { timeout: 60_000 }, () => {
     expect(await agent.probe("/livez")).toBe(200);
   });
 
+  it("keeps its key across a restart, and publishes connection tokens only while they are live", async () => {
+    reportApp(running);
+    const env = { FENCELINE_CONNECTION_VARIABLES: "PGOPTIONS", FENCELINE_KEY: "ü" };
+    const first = await start(env);
+    first.child.kill("SIGKILL");
+    await first.ended;
+    const agent = await start(env);
+    expect(await agent.in("held")).toMatchObject({ key: "ü" });
+    expect(await agent.file("pod_tokens")).toBe("shop/orders:42:c3bc");
+    await loseLease(agent);
+    expect(await agent.file("pod_tokens")).toBeUndefined();
+    reportApp(gated);
+    await expect.poll(isGateOpen).toBe(true);
+    expect(await agent.file("pod_tokens")).toBe("shop/orders:43:c3bc");
+    expect(coordinator.calls.filter(({ verb, body }) => verb !== "pod" && body["key"] !== "ü")).toEqual([]);
+  });
+
   it("contends again after it was restarted with a lost lease", async () => {
     reportApp(waiting("ImagePullBackOff"));
     const first = await start();

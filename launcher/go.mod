@@ -1,0 +1,3 @@
+module fenceline.dev/launcher
+
+go 1.25.0
