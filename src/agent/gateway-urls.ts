@@ -60,7 +60,12 @@ const liveToken = (hold: ResourceHold): string | undefined => {
 const grantOf = (hold: ResourceHold, token: string | undefined): GatewayGrant | undefined =>
   token === undefined
     ? undefined
-    : { resource: hold.resource, token: BigInt(token), isOver: () => liveToken(hold) !== token };
+    : {
+        resource: hold.resource,
+        key: hold.key,
+        token: BigInt(token),
+        isOver: () => liveToken(hold) !== token,
+      };
 
 /** Opens the ports. Call the returned function once the holds are restored: it starts to follow their grants. */
 export const openGatewayUrls = async (
