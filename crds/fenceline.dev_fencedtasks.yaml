@@ -83,8 +83,13 @@ spec:
                   maxLength: 253
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                   description: "Name of the FencedResource, in the same namespace, that each attempt holds while it works: 1 to 253 characters. Required."
+                key:
+                  description: "The key that each attempt locks: 1 to 256 bytes of well-formed UTF-8 without NUL. Required if the resource has spec.keys, and not allowed otherwise."
+                  type: string
+                  minLength: 1
+                  maxLength: 256
                 jobTemplate:
-                  description: Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task or by fenceline exec --task.
+                  description: Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task, by fenceline exec --task or by runTask.
                   x-kubernetes-preserve-unknown-fields: true
                   type: object
                 maxAttempts:
@@ -140,6 +145,12 @@ spec:
                   enum:
                     - FromCheckpoint
                     - FromStart
+                ttlSecondsAfterFinished:
+                  description: "Seconds after which a Succeeded or Failed task is deleted with its Jobs: 0 to 2147483647. Default: never."
+                  type: integer
+                  minimum: 0
+                  maximum: 2147483647
+                  format: int32
                 suspend:
                   default: false
                   description: Suspends new attempts. A running attempt continues. Default false.
@@ -151,6 +162,12 @@ spec:
                 - rule: self.resource == oldSelf.resource
                   message: "cannot be changed: create a new FencedTask for another resource"
                   fieldPath: .resource
+                - rule: has(self.key) == has(oldSelf.key) && (!has(self.key) || self.key == oldSelf.key)
+                  message: "cannot be changed: create a new FencedTask for another key"
+                  fieldPath: .key
+                - rule: "!has(self.key) || size(bytes(self.key)) <= 256 && !self.key.contains('\\x00')"
+                  message: "is not a valid key: give 1 to 256 bytes of well-formed UTF-8 without NUL"
+                  fieldPath: .key
             status:
               type: object
               properties:

@@ -1071,8 +1071,13 @@ spec:
                   maxLength: 253
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                   description: "Name of the FencedResource, in the same namespace, that each attempt holds while it works: 1 to 253 characters. Required."
+                key:
+                  description: "The key that each attempt locks: 1 to 256 bytes of well-formed UTF-8 without NUL. Required if the resource has spec.keys, and not allowed otherwise."
+                  type: string
+                  minLength: 1
+                  maxLength: 256
                 jobTemplate:
-                  description: Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task or by fenceline exec --task.
+                  description: Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task, by fenceline exec --task or by runTask.
                   x-kubernetes-preserve-unknown-fields: true
                   type: object
                 maxAttempts:
@@ -1128,6 +1133,12 @@ spec:
                   enum:
                     - FromCheckpoint
                     - FromStart
+                ttlSecondsAfterFinished:
+                  description: "Seconds after which a Succeeded or Failed task is deleted with its Jobs: 0 to 2147483647. Default: never."
+                  type: integer
+                  minimum: 0
+                  maximum: 2147483647
+                  format: int32
                 suspend:
                   default: false
                   description: Suspends new attempts. A running attempt continues. Default false.
@@ -1139,6 +1150,12 @@ spec:
                 - rule: self.resource == oldSelf.resource
                   message: "cannot be changed: create a new FencedTask for another resource"
                   fieldPath: .resource
+                - rule: has(self.key) == has(oldSelf.key) && (!has(self.key) || self.key == oldSelf.key)
+                  message: "cannot be changed: create a new FencedTask for another key"
+                  fieldPath: .key
+                - rule: "!has(self.key) || size(bytes(self.key)) <= 256 && !self.key.contains('\\x00')"
+                  message: "is not a valid key: give 1 to 256 bytes of well-formed UTF-8 without NUL"
+                  fieldPath: .key
             status:
               type: object
               properties:
@@ -1465,7 +1482,7 @@ metadata:
 rules:
   - apiGroups: [fenceline.dev]
     resources: [fencedresources]
-    verbs: [create, update, patch, delete, deletecollection, acquire]
+    verbs: [create, update, patch, delete, deletecollection, acquire, create-task]
   - apiGroups: [fenceline.dev]
     resources: [fencedtasks]
     verbs: [create, update, patch, delete, deletecollection]
@@ -1526,6 +1543,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
+  # For runTask and the TTL of finished tasks. A policy limits both.
+  - apiGroups: [fenceline.dev]
+    resources: [fencedtasks]
+    verbs: [create, delete]
   # The CA bundle for agents, published in each namespace with FencedResources.
   - apiGroups: [""]
     resources: [configmaps]
@@ -1534,6 +1555,19 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
+---
+# Source: fenceline/templates/rbac/task-worker-cluster-role.yaml
+# Like fenceline-worker, and lets runTask create tasks through the coordinator. Such tasks never have Jobs.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-task-worker
+  labels:
+    app.kubernetes.io/name: fenceline
+rules:
+  - apiGroups: [fenceline.dev]
+    resources: [fencedresources]
+    verbs: [get, acquire, create-task]
 ---
 # Source: fenceline/templates/rbac/view-cluster-role.yaml
 # Aggregated into the default roles: `view` reads, `edit` changes and acquires, `admin` also force-releases.
@@ -2253,6 +2287,40 @@ spec:
   validations:
     - expression: object.metadata.?generation == oldObject.metadata.?generation && object.metadata.?labels == oldObject.metadata.?labels && object.metadata.?finalizers == oldObject.metadata.?finalizers && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences && object.metadata.?annotations.orValue({}).all(key, key == 'fenceline.dev/backup-state' || oldObject.metadata.?annotations[?key] == object.metadata.?annotations[?key]) && oldObject.metadata.?annotations.orValue({}).all(key, key == 'fenceline.dev/backup-state' || object.metadata.?annotations[?key] == oldObject.metadata.?annotations[?key])
       message: Fenceline changes only the annotation fenceline.dev/backup-state
+      reason: Forbidden
+---
+# Source: fenceline/templates/policies/own-tasks.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: own-tasks.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Fenceline's accounts create only FencedTasks without Jobs, and delete only finished ones with a TTL.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - CREATE
+          - DELETE
+        resources:
+          - fencedtasks
+  matchConditions:
+    - name: ours
+      expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']
+  validations:
+    - expression: object == null || !has(object.spec.jobTemplate)
+      message: Fenceline creates only FencedTasks without spec.jobTemplate
+      reason: Forbidden
+    - expression: object != null || has(oldObject.spec.ttlSecondsAfterFinished) && has(oldObject.status) && oldObject.status.state in ['Succeeded', 'Failed']
+      message: Fenceline deletes only finished FencedTasks with spec.ttlSecondsAfterFinished
       reason: Forbidden
 ---
 # Source: fenceline/templates/policies/pods.yaml
@@ -3013,6 +3081,18 @@ metadata:
     app.kubernetes.io/name: fenceline
 spec:
   policyName: own-objects.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/own-tasks.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: own-tasks.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: own-tasks.fenceline.dev
   validationActions:
     - Deny
 ---

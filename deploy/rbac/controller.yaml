@@ -100,6 +100,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
+  # For runTask and the TTL of finished tasks. A policy limits both.
+  - apiGroups: [fenceline.dev]
+    resources: [fencedtasks]
+    verbs: [create, delete]
   # The CA bundle for agents, published in each namespace with FencedResources.
   - apiGroups: [""]
     resources: [configmaps]

@@ -24,7 +24,7 @@ metadata:
 rules:
   - apiGroups: [fenceline.dev]
     resources: [fencedresources]
-    verbs: [create, update, patch, delete, deletecollection, acquire]
+    verbs: [create, update, patch, delete, deletecollection, acquire, create-task]
   - apiGroups: [fenceline.dev]
     resources: [fencedtasks]
     verbs: [create, update, patch, delete, deletecollection]
@@ -52,6 +52,18 @@ rules:
   - apiGroups: [fenceline.dev]
     resources: [fencedresources]
     verbs: [get, acquire]
+---
+# Like fenceline-worker, and lets runTask create tasks through the coordinator. Such tasks never have Jobs.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fenceline-task-worker
+  labels:
+    app.kubernetes.io/name: fenceline
+rules:
+  - apiGroups: [fenceline.dev]
+    resources: [fencedresources]
+    verbs: [get, acquire, create-task]
 ---
 # Lets a user prove their identity to Fenceline and find the installation. It grants nothing on resources or tasks.
 apiVersion: rbac.authorization.k8s.io/v1

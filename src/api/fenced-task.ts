@@ -1,6 +1,7 @@
 /** FencedTask: resumable work with one current attempt at a time. */
 import { z } from "zod";
 import { maxCheckpointBytes } from "./agent-config.ts";
+import { keyRequirement, maxKeyBytes } from "../core/lock-key.ts";
 import { type AttemptLimits, extraAttempts, interruptedExitPolicies } from "../core/task-retry.ts";
 import { attemptOutcomes, maxRecordedAttempts, taskStates } from "../core/task.ts";
 import {
@@ -22,14 +23,22 @@ import { nameText } from "./text.ts";
 /** Maximum length of a task name. As with a CronJob, it leaves room for the suffix of Job names. */
 export const maxTaskNameLength = 52;
 
-const spec = z
+export const fencedTaskSpec = z
   .object({
     resource: nameText.describe(
       "Name of the FencedResource, in the same namespace, that each attempt holds while it works: 1 to 253 characters. Required.",
     ),
+    key: z
+      .string()
+      .min(1)
+      .max(maxKeyBytes)
+      .optional()
+      .describe(
+        `The key that each attempt locks: ${keyRequirement}. Required if the resource has spec.keys, and not allowed otherwise.`,
+      ),
     jobTemplate: z.record(z.string(), z.unknown()).optional().meta({
       description:
-        "Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task or by fenceline exec --task.",
+        "Template of the Job created for each attempt, as in a CronJob. The agent is injected. If unset, attempts are started externally, by Jobs with the label fenceline.dev/task, by fenceline exec --task or by runTask.",
       "x-kubernetes-preserve-unknown-fields": true,
     }),
     maxAttempts: int32(1, 1000)
@@ -72,6 +81,11 @@ const spec = z
       .describe(
         "Where the next attempt starts: at the last checkpoint (FromCheckpoint, default) or at the beginning (FromStart).",
       ),
+    ttlSecondsAfterFinished: int32(0, 2_147_483_647)
+      .optional()
+      .describe(
+        "Seconds after which a Succeeded or Failed task is deleted with its Jobs: 0 to 2147483647. Default: never.",
+      ),
     suspend: z
       .boolean()
       .default(false)
@@ -79,11 +93,23 @@ const spec = z
   })
   .meta({
     description: "The work, and the resource that it needs.",
-    ...rules({
-      rule: "self.resource == oldSelf.resource",
-      message: "cannot be changed: create a new FencedTask for another resource",
-      fieldPath: ".resource",
-    }),
+    ...rules(
+      {
+        rule: "self.resource == oldSelf.resource",
+        message: "cannot be changed: create a new FencedTask for another resource",
+        fieldPath: ".resource",
+      },
+      {
+        rule: "has(self.key) == has(oldSelf.key) && (!has(self.key) || self.key == oldSelf.key)",
+        message: "cannot be changed: create a new FencedTask for another key",
+        fieldPath: ".key",
+      },
+      {
+        rule: `!has(self.key) || size(bytes(self.key)) <= ${maxKeyBytes} && !self.key.contains('\\x00')`,
+        message: `is not a valid key: give ${keyRequirement}`,
+        fieldPath: ".key",
+      },
+    ),
   });
 
 const attemptStatus = z
@@ -217,7 +243,7 @@ export const fencedTaskDefinition: Definition = {
   description:
     "Resumable work with one current attempt at a time. Each attempt continues from the last checkpoint, and updates from superseded attempts are rejected.",
   columns,
-  spec,
+  spec: fencedTaskSpec,
   status,
   rules: [
     {
@@ -227,7 +253,7 @@ export const fencedTaskDefinition: Definition = {
   ],
 };
 
-export type FencedTaskSpec = z.infer<typeof spec>;
+export type FencedTaskSpec = z.infer<typeof fencedTaskSpec>;
 export type FencedTaskStatus = z.infer<typeof status>;
 
 export const readLimits = ({
@@ -242,7 +268,7 @@ export const readLimits = ({
 
 const fencedTask = defineObjectSchema("FencedTask", {
   metadata: objectMetaSchema.extend({ namespace: z.string() }),
-  spec,
+  spec: fencedTaskSpec,
   // The status is authoritative: an unparsable one must not be mistaken for a task that never started.
   status: status.optional(),
 });

@@ -19,7 +19,7 @@ const maxRenewals = 64;
 /** Largest request body, in bytes. */
 export const maxApiBodyBytes = 32_768;
 
-const wholeNumber = (min: number, max: number) =>
+export const wholeNumber = (min: number, max: number) =>
   z
     .int({ error: `give a whole number from ${min} to ${max}` })
     .min(min, { error: `give a whole number from ${min} to ${max}` })

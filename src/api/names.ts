@@ -10,7 +10,7 @@ export const apiVersion = `${group}/${version}`;
 export const audience = "fenceline";
 
 /** Custom RBAC verbs on `fencedresources.fenceline.dev`, checked by SubjectAccessReviews and admission policies. */
-export type Verb = "acquire" | "force" | "reconcile";
+export type Verb = "acquire" | "create-task" | "force" | "reconcile";
 
 /** Default namespace of the controller. */
 export const systemNamespace = "fenceline-system";

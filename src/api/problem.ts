@@ -44,6 +44,7 @@ const extras = z.object({
     })
     .optional()
     .describe("With `effect_expired`: the provider's response, if only its body was not stored."),
+  taskState: z.string().optional().describe("With `task_ended`: the state of the task."),
   retryAfterMs: z.int().min(0).optional().describe("Suggested delay before a retry, in milliseconds."),
 });
 export type ProblemExtras = z.infer<typeof extras>;

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { taskStates } from "../core/task.ts";
 import { maxCheckpointBytes } from "./agent-config.ts";
-import { request } from "./http.ts";
-import { attemptText, nameText, displayText, tokenCodec } from "./text.ts";
+import { request, wholeNumber } from "./http.ts";
+import { attemptText, keyText, nameText, displayText, tokenCodec } from "./text.ts";
 
 const attemptFields = {
   attempt: attemptText.describe("The attempt UUID that acquired the resource."),
@@ -23,6 +23,20 @@ const value = z
   .describe(`Data that the next attempt needs to resume: up to ${maxCheckpointBytes} bytes.`);
 
 const checkpoint = z.object({ sequence, value }).optional().describe("The latest checkpoint, if any.");
+
+export const openRequest = request({
+  resource: nameText.describe("Name of the FencedResource, in the task's namespace."),
+  key: keyText.optional().describe("The key to lock, if the resource has keys."),
+  maxAttempts: wholeNumber(1, 1000)
+    .optional()
+    .describe("`spec.maxAttempts` of a new task: 1 … 1000, default 3."),
+  ttlSecondsAfterFinished: wholeNumber(60, 2_147_483_647)
+    .default(604_800)
+    .describe(
+      "`spec.ttlSecondsAfterFinished` of a new task: default 604800 (7 days). At least 60, so that waiters and retries can read the result.",
+    ),
+});
+export type OpenTaskRequest = z.infer<typeof openRequest>;
 
 export const beginRequest = request({
   ...attemptFields,
@@ -94,6 +108,7 @@ export const decideRequest = z.discriminatedUnion(
 export const taskResponse = z.object({
   task: z.string().describe("`namespace/name`."),
   resource: z.string().describe("The resource that each attempt holds: `namespace/name`."),
+  key: z.string().optional().describe("The key that each attempt locks, if any."),
   state: z.enum(taskStates).describe("State of the task."),
   reason: z.string().describe("Machine-readable reason for the state."),
   generation: z.string().describe("Token of the current attempt: a decimal string."),

@@ -141,7 +141,7 @@ export interface Boundary {
   /** Returns each reconciliation once, so that the controller can emit an event for it. */
   takeDecisions?: (signal?: AbortSignal) => Promise<EffectDecision[]>;
   /** Unresolved side effects and checkpoints, with their tokens. Undefined if the query fails. */
-  taskActivity?: (key?: string) => Promise<BoundaryActivity | undefined>;
+  taskActivity?: (key?: string, withCheckpoints?: boolean) => Promise<BoundaryActivity | undefined>;
   /** Counts the distinct side effects completed under these tokens. Undefined if the query fails. */
   adoptedEffects?: (tokens: readonly Token[]) => Promise<number | undefined>;
   /** Age of the last transactional checkpoint in milliseconds. Undefined if there is none. */

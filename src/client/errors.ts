@@ -47,6 +47,20 @@ export class HoldUnreachable extends FencelineError {
   }
 }
 
+/** `runTask` cannot run or complete the task. Retrying will not help. */
+export class TaskError extends FencelineError {
+  override readonly name = "TaskError";
+  /** The HTTP API's error code, such as `task_ended` or `forbidden`. */
+  readonly code: string;
+  /** `namespace/name` of the FencedTask. */
+  readonly task: string;
+  constructor(task: string, code: string, detail: string) {
+    super(`cannot run task ${task} (${code}): ${detail}`);
+    this.code = code;
+    this.task = task;
+  }
+}
+
 /**
  * Maps an error to the CLI's exit codes: 3 busy, 4 lease lost, 5 stale token, 6 unreachable, 1 anything else.
  * The result is never 0, so a Job that lost its lease is not marked complete.

@@ -8,6 +8,7 @@ import { makeCoordinatorClient } from "../holder/client.ts";
 import { type Holder, makeHolder, type ReleaseEnd } from "../holder/holder.ts";
 import { HoldLost } from "../holder/lease.ts";
 import { acquireInOrder, type LockRef } from "../holder/lock-order.ts";
+import { makeTaskClient, type TaskClient } from "../holder/task-client.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
 import { findDev } from "../runtime/dev-server.ts";
 import { makeHttpClient } from "../runtime/http/client.ts";
@@ -20,7 +21,7 @@ import {
   workAndRelease,
 } from "./acquisition.ts";
 import { exitCodeOf, HoldBusy, HoldRefused, HoldUnreachable } from "./errors.ts";
-import { type Acquisition, rememberInCaller, withDisposeScope } from "./nesting.ts";
+import { type AcquireCall, rememberInCaller, withDisposeScope } from "./nesting.ts";
 
 export type { AcquireOptions, Holding };
 export { exitCodeOf, HoldBusy, HoldLost, HoldRefused, HoldUnreachable };
@@ -37,6 +38,8 @@ export interface ConnectOptions {
 
 /** A connection to one coordinator. It can hold any number of leases. */
 export interface Client extends Holder {
+  /** Used by `runTask`. Not a stable API. */
+  tasks?(): TaskClient;
   /** Closes the keep-alive connections. Release all leases first. */
   close(): void;
 }
@@ -72,11 +75,14 @@ export const connect = (options?: ConnectOptions): Client => {
   const log = makeLineLogger({ level: "silent", clock: systemClock });
   const holder = makeHolder({ client, clock: systemClock, random: systemRandom, log });
   let closed = false;
+  const tasks = makeTaskClient({ http, clock: systemClock });
+  const ifOpen = <T>(part: T): T => {
+    if (closed) throw new TypeError("this client was closed: call connect() again");
+    return part;
+  };
   return {
-    hold(...args) {
-      if (closed) throw new TypeError("this client was closed: call connect() again");
-      return holder.hold(...args);
-    },
+    hold: (...args) => ifOpen(holder).hold(...args),
+    tasks: () => ifOpen(tasks),
     close() {
       closed = true;
       http.close();
@@ -144,7 +150,7 @@ const prepareAll = (client: Client, locks: readonly (string | LockRef)[], option
   );
 };
 
-const acquireLeases = (acquisitions: readonly Acquisition[], options: AcquireOptions): Promise<Holding[]> =>
+const acquireLeases = (acquisitions: readonly AcquireCall[], options: AcquireOptions): Promise<Holding[]> =>
   acquireInOrder(
     acquisitions,
     { clock: systemClock, waitMs: options.waitMs, signal: options.signal },

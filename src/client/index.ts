@@ -17,7 +17,7 @@ export {
   runEffect,
 } from "./effect.ts";
 export { lead, type LeadOptions } from "./election.ts";
-export { exitCodeOf, HoldBusy, HoldNested, HoldRefused, HoldUnreachable } from "./errors.ts";
+export { exitCodeOf, HoldBusy, HoldNested, HoldRefused, HoldUnreachable, TaskError } from "./errors.ts";
 export {
   CommitUnknown,
   enter,
@@ -44,3 +44,4 @@ export {
 export { partitionKey } from "./partition.ts";
 export { fenceRefusal, FenceRefusal, type RefusalCode, StaleToken } from "./refusal.ts";
 export { SchemaOutdated } from "./sql-errors.ts";
+export { runTask, type TaskDefinition, type TaskResult, type TaskRun } from "./task.ts";

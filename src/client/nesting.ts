@@ -7,7 +7,7 @@ import type { Holder } from "../holder/holder.ts";
 import type { LockRef } from "../holder/lock-order.ts";
 
 /** One call of `acquire`. */
-export interface Acquisition extends LockRef {
+export interface AcquireCall extends LockRef {
   readonly client: Holder;
   /** Set once the lease is granted. */
   isHeld?: () => boolean;
@@ -17,9 +17,9 @@ export interface Acquisition extends LockRef {
 
 interface CallerContext {
   /** Acquisitions whose scope contains the running code. */
-  enclosing: readonly Acquisition[];
+  enclosing: readonly AcquireCall[];
   /** Recent acquisitions by this code, or by functions that it started without awaiting them. */
-  earlier: readonly Acquisition[];
+  earlier: readonly AcquireCall[];
 }
 
 const maxEarlier = 32;
@@ -27,13 +27,13 @@ const maxEarlier = 32;
 const storage = new AsyncLocalStorage<CallerContext>();
 const currentContext = (): CallerContext => storage.getStore() ?? { enclosing: [], earlier: [] };
 
-const contextWith = (acquisitions: readonly Acquisition[]): CallerContext => {
+const contextWith = (acquisitions: readonly AcquireCall[]): CallerContext => {
   for (const acquisition of acquisitions) acquisition.scoped = true;
   const { enclosing, earlier } = currentContext();
   return { enclosing: [...enclosing.filter((one) => one.isHeld?.()), ...acquisitions], earlier };
 };
 
-export const runInScope = <Result>(acquisitions: readonly Acquisition[], work: () => Result): Result =>
+export const runInScope = <Result>(acquisitions: readonly AcquireCall[], work: () => Result): Result =>
   storage.run(contextWith(acquisitions), work);
 
 /**
@@ -42,7 +42,7 @@ export const runInScope = <Result>(acquisitions: readonly Acquisition[], work: (
  */
 export const withDisposeScope = <Target extends { release(): Promise<unknown> }>(
   target: Target,
-  acquisitions: readonly Acquisition[],
+  acquisitions: readonly AcquireCall[],
 ): Target & AsyncDisposable => {
   const dispose = async (): Promise<void> => void (await target.release());
   return Object.defineProperty(
@@ -58,13 +58,13 @@ export const withDisposeScope = <Target extends { release(): Promise<unknown> }>
 };
 
 /** Records acquisitions that may never get a scope. Call it before the first `await`, in the caller's context. */
-export const rememberInCaller = (acquisitions: readonly Acquisition[]): void => {
+export const rememberInCaller = (acquisitions: readonly AcquireCall[]): void => {
   const { enclosing, earlier } = currentContext();
   storage.enterWith({ enclosing, earlier: [...earlier, ...acquisitions].slice(-maxEarlier) });
 };
 
 /** Finds the caller's own lease on the same lock. Without `scoped`, it may belong to a concurrent function instead. */
-export const findOwnLease = ({ client, resource, key }: Acquisition): Acquisition | undefined => {
+export const findOwnLease = ({ client, resource, key }: AcquireCall): AcquireCall | undefined => {
   const { enclosing, earlier } = currentContext();
   return [...enclosing, ...earlier.filter(({ scoped }) => scoped !== true)].find(
     (one) => one.client === client && one.resource === resource && one.key === key && one.isHeld?.(),

@@ -64,6 +64,11 @@ const maxBearerLength = 8192;
 /** Clock skew tolerated between the issuer and the coordinator when checking expiry locally. */
 const skewSeconds = 60n;
 
+const roleHints: Partial<Record<Verb | "get", string>> = {
+  acquire: ", or bind the ClusterRole fenceline-worker",
+  "create-task": ", or bind the ClusterRole fenceline-task-worker",
+};
+
 const digest = (...parts: readonly string[]): string =>
   createHash("sha256").update(JSON.stringify(parts)).digest("hex");
 
@@ -205,7 +210,7 @@ export const makeAuth = ({ client, clock }: { client: KubeClient; clock: Clock }
         return undefined;
       return problem(
         "forbidden",
-        `${who.user.username} may not ${verb} fencedresources.${group} ${keyOf(resource)}: grant the verb in a Role${verb === "acquire" ? ", or bind the ClusterRole fenceline-worker" : ""}; changes take effect within ${deniedTtlMs / 1000} s`,
+        `${who.user.username} may not ${verb} fencedresources.${group} ${keyOf(resource)}: grant the verb in a Role${roleHints[verb] ?? ""}; changes take effect within ${deniedTtlMs / 1000} s`,
         { resource: keyOf(resource) },
       );
     },

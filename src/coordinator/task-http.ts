@@ -4,7 +4,7 @@
  */
 import type { FastifyRequest } from "fastify";
 import { maxCheckpointBodyBytes } from "../api/agent-config.ts";
-import { readLimits } from "../api/fenced-task.ts";
+import { type FencedTask, readLimits } from "../api/fenced-task.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import * as api from "../api/task-http.ts";
@@ -13,19 +13,21 @@ import { collectEvidence, interruptedExit, resolveInterruptedExit } from "../cor
 import { hasEnded, isWorking, type Task } from "../core/task.ts";
 import type { Token } from "../core/token.ts";
 import { fencedTaskKind } from "../kube/kinds.ts";
-import { keyOf } from "../kube/leases.ts";
+import { keyOf, lockId } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { loadTask } from "../task-store/backup.ts";
+import { getTaskLock } from "../task-store/lock.ts";
 import type { TaskAnswer, Tasks } from "../task-store/tasks.ts";
 import { type Auth, authenticateRequest } from "./auth.ts";
 import { parseRequestBody, parseResourceParams } from "./http.ts";
+import { openTask } from "./task-open.ts";
 import type { TaskResources } from "./task-resource.ts";
 
 export interface TaskApiDeps {
   auth: Auth;
-  client: Pick<KubeClient, "get">;
+  client: Pick<KubeClient, "get" | "create">;
   log: Logger;
   tasks: Tasks;
   resources: TaskResources;
@@ -45,7 +47,7 @@ const taskEndedError = (key: string, task: Task): Problem => {
       : hasEnded(task)
         ? `${key} has ended (${state}: ${reason}): to restart it, run fenceline tasks retry ${key}`
         : `this attempt at ${key} is over: begin a new one`;
-  return problem("task_ended", detail);
+  return problem("task_ended", detail, { taskState: state });
 };
 
 /** The error for an update from an attempt that is no longer current. */
@@ -87,6 +89,16 @@ const requireAccepted = (
 
 const checkpointOf = ({ checkpoint }: Task) =>
   checkpoint && { checkpoint: { sequence: checkpoint.sequence, value: checkpoint.value } };
+
+const toResponse = (object: FencedTask, task: Task): api.TaskStateResponse => ({
+  task: keyOf(object.metadata),
+  resource: keyOf(getTaskLock(object)),
+  key: object.spec.key,
+  state: task.state,
+  reason: task.reason,
+  generation: String(task.generation),
+  ...checkpointOf(task),
+});
 
 const refuse = async (): Promise<never> => {
   throw new ProblemError(
@@ -135,24 +147,24 @@ export const addTaskRoutes = (
       namespaces?.includes(ref.namespace) === false ? undefined : await client.get(fencedTaskKind, ref);
     if (found?.outcome !== "found") throw new ProblemError(unknownTask(key));
     const { spec, status } = found.object;
-    const resource = { namespace: ref.namespace, name: spec.resource };
+    const resource = getTaskLock(found.object);
     targets.set(request, { task: key, resource: keyOf(resource), identity: who.identity });
     const refused = await auth.authorize(who, verb, resource);
     if (refused !== undefined) throw new ProblemError(refused);
-    const answer = (task: Task): api.TaskStateResponse => ({
-      task: key,
-      resource: keyOf(resource),
-      state: task.state,
-      reason: task.reason,
-      generation: String(task.generation),
-      ...checkpointOf(task),
-    });
+    const answer = (task: Task) => toResponse(found.object, task);
     return { who, ref, key, spec, status, stored: loadTask(found.object), resource, answer };
   };
 
   app.get(path, async (request) => {
     const { stored, answer } = await authorizeRequest(request, "get");
     return answer(stored);
+  });
+
+  app.post(`${path}/open`, async (request) => {
+    const who = await authenticateRequest(auth, request);
+    const body = parseRequestBody(api.openRequest, request);
+    const object = await openTask({ auth, client, namespaces }, who, parseResourceParams(request), body);
+    return toResponse(object, loadTask(object));
   });
 
   app.post(`${path}/begin`, logRejections("begin"), async (request) => {
@@ -167,7 +179,7 @@ export const addTaskRoutes = (
       throw new ProblemError(
         problem(
           "lost",
-          `this attempt does not hold ${keyOf(resource)}, which ${key} needs: acquire it first`,
+          `this attempt does not hold ${lockId(resource)}, which ${key} needs: acquire it first`,
         ),
       );
     // An earlier attempt that released the lease may have completed the task, so wait for its outcome. The same pod is
@@ -186,7 +198,9 @@ export const addTaskRoutes = (
     const isPlanned = status?.attempts.some(({ attemptId, end }) => attemptId === id && end === undefined);
     if (spec.suspend && isPlanned !== true)
       throw new ProblemError(
-        problem("task_ended", `${key} is suspended: set spec.suspend to false to resume it`),
+        problem("task_ended", `${key} is suspended: set spec.suspend to false to resume it`, {
+          taskState: stored.state,
+        }),
       );
     const answer = await tasks.send(ref, {
       kind: "begun",
@@ -194,7 +208,7 @@ export const addTaskRoutes = (
       owner,
       name,
       token,
-      ...collectEvidence(stored, await resources.activity(resource)).evidence,
+      ...collectEvidence(stored, await resources.activity(resource, isWorking(stored))).evidence,
       newRun: job !== undefined && spec.jobTemplate === undefined,
       fromStart: spec.resume === "FromStart",
       working,
@@ -228,11 +242,12 @@ export const addTaskRoutes = (
     const speaker = await resources.speaker(resource, { identity: who.identity, attempt }, token, {
       fresh: true,
     });
-    const { inFlight, evidence } = collectEvidence(stored, await resources.activity(resource));
+    const isSuccess = outcome === "Succeeded" && reason !== interruptedExit;
+    const { inFlight, evidence } = collectEvidence(stored, await resources.activity(resource, !isSuccess));
     // The outcome of a side effect in flight is not known yet, even to its sender.
     if (inFlight)
       throw new ProblemError(
-        problem("outcome_unknown", `a side effect of ${keyOf(resource)} is in flight: retry`, {
+        problem("outcome_unknown", `a side effect of ${lockId(resource)} is in flight: retry`, {
           retryAfterMs: 1000,
         }),
       );

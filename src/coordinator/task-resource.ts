@@ -6,7 +6,7 @@ import { type BoundaryActivity, noActivity } from "../core/task-retry.ts";
 import type { AttemptSender } from "../core/task.ts";
 import { wallTime } from "../core/time.ts";
 import type { Token } from "../core/token.ts";
-import { keyOf, type ResourceName } from "../kube/leases.ts";
+import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import { ProblemError } from "../runtime/http/server.ts";
 import type { Caller } from "./responses.ts";
 import type { CoordinatorDeps } from "./deps.ts";
@@ -18,21 +18,22 @@ export interface TaskResources {
    * `fresh` bypasses the cache. `released` lists the holders that released the lease recently.
    */
   speaker(
-    resource: ResourceName,
+    resource: LockName,
     caller: Caller,
     token: Token,
     options?: { fresh: boolean },
   ): Promise<AttemptSender & { name: string | undefined; released: readonly HolderId[] }>;
   /**
-   * Unresolved side effects and checkpoints behind the resource's boundary.
+   * Unresolved side effects and checkpoints behind the resource's boundary. Checkpoints accumulate with every task, and
+   * matter only when an attempt ends without success, so `withCheckpoints` can skip them.
    *
    * @throws ProblemError if the boundary does not respond.
    */
-  activity(resource: ResourceName): Promise<BoundaryActivity>;
+  activity(resource: LockName, withCheckpoints?: boolean): Promise<BoundaryActivity>;
   /** Number of distinct side effects completed under these tokens, or undefined if the boundary has no ledger. */
   adoptedEffects(resource: ResourceName, tokens: readonly Token[]): Promise<number | undefined>;
   /** How long ago a checkpoint was committed together with data behind the boundary, in milliseconds. */
-  checkpointMs(resource: ResourceName): Promise<number | undefined>;
+  checkpointMs(resource: LockName): Promise<number | undefined>;
 }
 
 const boundaryUnreachableError = (name: ResourceName, message: string): ProblemError =>
@@ -48,7 +49,8 @@ export const makeTaskResources = (
   deps: Pick<CoordinatorDeps, "leases" | "cache" | "log" | "resources" | "boundaries">,
 ): TaskResources => {
   /** Returns undefined if the resource has no boundary, and throws if it is unreachable. */
-  const findBoundary = async (name: ResourceName): Promise<Boundary | undefined> => {
+  const findBoundary = async (lock: LockName): Promise<Boundary | undefined> => {
+    const name = { namespace: lock.namespace, name: lock.name };
     const resource = deps.resources.cached(name) ?? (await deps.resources.fresh(name));
     const uid = deps.cache.get(name)?.lease.view.uid;
     if (resource === undefined || uid === undefined) return undefined;
@@ -74,10 +76,10 @@ export const makeTaskResources = (
       return { owner, holds: isNamed(known), leaseEnds, name: note?.label ?? note?.pod, released };
     },
 
-    async activity(name) {
+    async activity(name, withCheckpoints) {
       const boundary = await findBoundary(name);
       if (boundary?.taskActivity === undefined) return noActivity;
-      const counted = await boundary.taskActivity();
+      const counted = await boundary.taskActivity(name.key, withCheckpoints);
       if (counted !== undefined) return counted;
       const marks = await boundary.marks();
       if (marks.outcome === "unknown") throw boundaryUnreachableError(name, marks.message);
@@ -86,6 +88,6 @@ export const makeTaskResources = (
     },
 
     adoptedEffects: async (name, tokens) => (await findBoundary(name))?.adoptedEffects?.(tokens),
-    checkpointMs: async (name) => (await findBoundary(name))?.checkpointMs?.(),
+    checkpointMs: async (name) => (await findBoundary(name))?.checkpointMs?.(undefined, name.key),
   };
 };

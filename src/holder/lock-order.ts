@@ -15,7 +15,7 @@ const compareBytes = (a: string, b: string): number => Buffer.compare(Buffer.fro
 export const compareLocks = (a: LockRef, b: LockRef): number =>
   compareBytes(a.resource, b.resource) || compareBytes(a.key ?? "", b.key ?? "");
 
-interface WaitLimits {
+interface LockWait {
   /** Milliseconds to wait while a lock is busy. Undefined means no limit. */
   waitMs: number | undefined;
   signal: AbortSignal | undefined;
@@ -32,8 +32,8 @@ export const acquireInOrder = async <
   Held extends { readonly lost: AbortSignal; release(): Promise<unknown> },
 >(
   locks: readonly Lock[],
-  { clock, waitMs, signal }: WaitLimits & { clock: Clock },
-  acquireOne: (lock: Lock, limits: WaitLimits) => Promise<Held>,
+  { clock, waitMs, signal }: LockWait & { clock: Clock },
+  acquireOne: (lock: Lock, limits: LockWait) => Promise<Held>,
 ): Promise<Held[]> => {
   const started = clock.mono();
   const lost = new AbortController();

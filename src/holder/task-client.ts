@@ -65,12 +65,19 @@ const parseCheckpointResult = (body: unknown) => {
 const taskPath = (task: string, verb = "") => pathOf("tasks", task, verb);
 
 /** Converts a request body to its wire format. The task determines the key. */
-const json = ({ key: _, ...body }: HeldBody) => ({ ...body, ...heldJson(body) });
+const json = (body: HeldBody) => ({ ...body, ...heldJson(body), key: undefined });
 
 type End = HeldBody & { outcome: "Succeeded" | "Failed" | "Moved"; reason?: string };
 
 /** `task` is `namespace/name`. Each call ends within `timeoutMs`, or as soon as `signal` is aborted. */
 export const makeTaskClient = (deps: ClientDeps) => ({
+  /** Creates the task unless it exists. `resource` is a name in the task's namespace. */
+  open: (
+    task: string,
+    body: { resource: string; key: string | undefined },
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ) => call(deps, taskPath(task, "/open"), parseTaskSnapshot, { body, timeoutMs, signal }),
   read: (task: string, timeoutMs: number, signal?: AbortSignal) =>
     call(deps, taskPath(task), parseTaskSnapshot, { timeoutMs, signal }),
   /** Work on the task must not start until this succeeds. `id` is the name of the Job, if any. */

@@ -47,6 +47,7 @@ export interface ProblemResponse {
   holderName?: string | undefined;
   ahead?: number | undefined;
   reason?: LossReason | undefined;
+  taskState?: string | undefined;
   retryAfterMs?: number | undefined;
 }
 
@@ -129,6 +130,7 @@ export const readProblem = (body: unknown): ProblemResponse | undefined => {
     holderName: textOf(body["holderName"]),
     ahead: countOf(body["aheadOnThisReplica"]),
     reason: parseLossReason(body["reason"]),
+    taskState: textOf(body["taskState"]),
     retryAfterMs: countOf(body["retryAfterMs"]),
   };
 };

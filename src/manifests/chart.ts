@@ -78,7 +78,7 @@ const perServedNamespace = (
 ${object
   .replaceAll(/kind: Cluster(Role(?:Binding)?)$/gm, "kind: {{ if not $served }}Cluster{{ end }}$1")
   .replace(
-    /(?: {2}#.*\n)* {2}- apiGroups: \[batch\][^]*?verbs: .*\n/,
+    /(?: {2}#.*\n)* {2}- apiGroups: \[batch\][^]*?\[fencedtasks\]\n +verbs: .*\n/,
     (rule) => `  {{- if ne (toString (.Values.tasks).enabled) "false" }}\n${rule}  {{- end }}\n`,
   )
   .replace(/^metadata:\n/m, "metadata:\n  {{- with $served }}\n  namespace: {{ . }}\n  {{- end }}\n")

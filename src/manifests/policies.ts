@@ -20,6 +20,7 @@ import { keyPolicies } from "./key-policies.ts";
 import { guardedObjectPolicy, objectListPolicy } from "./object-policies.ts";
 import { podPolicy } from "./pod-policies.ts";
 import { warningPolicies } from "./workload-warnings.ts";
+import { ownTaskPolicy } from "./own-task-policy.ts";
 import { both, cel, manifest, annotationValue, type Policy, same } from "./policy.ts";
 import { boundarySections } from "../api/boundary-spec.ts";
 import { secretChecks } from "./secret-checks.ts";
@@ -372,6 +373,7 @@ export const policies = (options: PolicyOptions): { name: string; objects: JsonS
     ownJobPolicy(ours),
     guardedObjectPolicy(ours),
     objectListPolicy(),
+    ownTaskPolicy(ours),
     podPolicy(options.agentRepository),
     ...warningPolicies(),
   ].map((policy) => ({ name: policy.name, objects: manifest(policy) }));

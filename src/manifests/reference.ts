@@ -186,6 +186,13 @@ const calls: Call[] = [
     answer: http.renewalsResponse,
   },
   {
+    title: "Create or join a task",
+    line: `POST ${task}/open`,
+    needs: "the verb `acquire` on the resource, and `create-task` if the task does not exist",
+    request: tasks.openRequest,
+    answer: tasks.taskResponse,
+  },
+  {
     title: "Begin an attempt at a task",
     line: `POST ${task}/begin`,
     needs: "the verb `acquire` on the task's resource, which the attempt holds",

@@ -112,7 +112,8 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
     ...(keyed && { keys: makePostgresKeyMarks(deps) }),
     takeDecisions: (signal) => takeDecisions(database, resource, signal),
     openEffects: ({ key, ...options } = {}) => queryOptional(openEffects(scopeOf(resource, key)), options),
-    taskActivity: (key) => queryOptional(taskActivity(scopeOf(resource, key)), {}),
+    taskActivity: (key, withCheckpoints) =>
+      queryOptional(taskActivity(scopeOf(resource, key), withCheckpoints), {}),
     adoptedEffects: async (tokens) => (await queryOptional(adoptedEffects(resource, tokens), {}))?.adopted,
     checkpointMs: async (signal, key) =>
       (await queryOptional(lastCheckpoint(scopeOf(resource, key)), { signal }))?.ago ?? undefined,

@@ -13,9 +13,10 @@ import { watchIn } from "../../kube/scoped.ts";
 import type { Kind, KubeObject, Transport } from "../../kube/types.ts";
 import type { Random } from "../../runtime/clock.ts";
 import type { Metrics } from "../../runtime/metrics.ts";
+import { getTaskLock } from "../../task-store/lock.ts";
 import { readTask } from "../../task-store/record.ts";
 import { recordPod } from "./pod-history.ts";
-import { reconcileTask, getTaskResource, type TaskDeps } from "./reconcile.ts";
+import { reconcileTask, type TaskDeps } from "./reconcile.ts";
 import { makeTaskMemory, type TaskMemory } from "./view.ts";
 
 export interface TaskControllerDeps extends TaskDeps {
@@ -72,7 +73,7 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
       memories.delete(key);
       return {};
     }
-    const lease = observed.get(getTaskResource(object));
+    const lease = observed.get(getTaskLock(object));
     return reconcileTask(
       deps,
       { object, jobs: index.jobs.of(key), pods: index.pods.of(key), lease },

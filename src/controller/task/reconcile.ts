@@ -11,16 +11,25 @@ import { type BoundaryActivity, collectEvidence } from "../../core/task-retry.ts
 import type { AttemptEvidence, Block, TaskAttempt, TaskMessage } from "../../core/task.ts";
 import { after } from "../../core/time.ts";
 import { attemptPodKind, fencedTaskKind, jobKind } from "../../kube/kinds.ts";
-import { type FencedLease, keyOf, type Leases, type ResourceName } from "../../kube/leases.ts";
+import {
+  type FencedLease,
+  keyOf,
+  type Leases,
+  lockId,
+  type LockName,
+  type ResourceName,
+} from "../../kube/leases.ts";
 import type { Reconciled } from "../../kube/work-queue.ts";
 import type { KubeClient } from "../../kube/types.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/logger.ts";
+import { getTaskLock } from "../../task-store/lock.ts";
 import { readTask } from "../../task-store/record.ts";
 import type { TaskAnswer, Tasks } from "../../task-store/tasks.ts";
 import { annotateTask } from "./backup.ts";
 import { attemptJob, isOwned } from "./job.ts";
 import { planTask, type TaskPlan, type TaskView } from "./plan.ts";
+import { expireTask } from "./ttl.ts";
 import { type ObservedLease, pausedJob, type TaskSnapshot, type TaskMemory, buildTaskView } from "./view.ts";
 
 export interface TaskDeps {
@@ -29,14 +38,14 @@ export interface TaskDeps {
   leases: Pick<Leases, "get" | "write">;
   /** The Lease cache, updated by the watch and by direct reads. */
   observed: {
-    get(resource: ResourceName): ObservedLease | undefined;
-    put(resource: ResourceName, lease: FencedLease): ObservedLease;
+    get(resource: LockName): ObservedLease | undefined;
+    put(resource: LockName, lease: FencedLease): ObservedLease;
   };
   resources: {
     /** Throws if the boundary is unreachable. */
-    activity(resource: ResourceName): Promise<BoundaryActivity>;
+    activity(resource: LockName): Promise<BoundaryActivity>;
     /** Age of the last transactional checkpoint in milliseconds. */
-    checkpointMs(resource: ResourceName): Promise<number | undefined>;
+    checkpointMs(resource: LockName): Promise<number | undefined>;
   };
   clock: Clock;
   log: Logger;
@@ -47,11 +56,6 @@ const pauseMs = { refused: 10_000, made: 5_000, max: 300_000 };
 
 /** Prevents an endless loop. A normal reconcile needs fewer steps. */
 const maxSteps = 10;
-
-export const getTaskResource = ({ metadata, spec }: FencedTask): ResourceName => ({
-  namespace: metadata.namespace,
-  name: spec.resource,
-});
 
 /**
  * Reads the task, pods and Jobs in that order, so that a recorded attempt's pod was already created, and a missing pod
@@ -68,7 +72,7 @@ const readSnapshot = async (
   const own = { namespace: ref.namespace, labelSelector: `${taskLabel}=${ref.name}` };
   const { items: pods } = await client.list(attemptPodKind, own, signal);
   const { items: jobs } = await client.list(jobKind, own, signal);
-  const resource = getTaskResource(object);
+  const resource = getTaskLock(object);
   const lease = await leases.get(resource, signal);
   return { object, pods, jobs, lease: lease && observed.put(resource, lease) };
 };
@@ -148,7 +152,7 @@ const makeAttempt = async (input: TaskStepInput, id: string): Promise<void> => {
 const revoke = async ({ deps, object, lease, signal }: TaskStepInput, why: string): Promise<boolean> => {
   if (lease === undefined) return false;
   const { leases, observed, clock } = deps;
-  const resource = getTaskResource(object);
+  const resource = getTaskLock(object);
   const { decision } = readTask(object.status);
   const reason =
     why === "Cancelled" && decision?.action === "cancel"
@@ -158,7 +162,7 @@ const revoke = async ({ deps, object, lease, signal }: TaskStepInput, why: strin
   const written = await leases.write(resource, lease, forced(lease.view, by, clock.wall()), signal);
   if (written.outcome === "ok") observed.put(resource, written.object);
   else if (written.outcome !== "conflict")
-    throw new Error(`cannot force-release the Lease of ${keyOf(resource)}: ${written.message}`);
+    throw new Error(`cannot force-release the Lease of ${lockId(resource)}: ${written.message}`);
   return written.outcome === "ok";
 };
 
@@ -170,13 +174,13 @@ const readEvidence = async (input: TaskStepInput, { id, held }: TaskAttempt): Pr
     await send(input, { kind: "blocked", id, token: held.token, why });
     throw new Error(why.message);
   };
-  const resource = getTaskResource(object);
+  const resource = getTaskLock(object);
   const activity = await deps.resources
     .activity(resource)
     .catch((error: unknown) => wait({ reason: "BoundaryUnreachable", message: messageOf(error) }));
   const { inFlight, evidence } = collectEvidence(readTask(object.status), activity);
   if (!inFlight) return evidence;
-  const message = `${id} has ended, but a side effect of ${keyOf(resource)} is still in flight`;
+  const message = `${id} has ended, but a side effect of ${lockId(resource)} is still in flight`;
   return wait({ reason: "EffectOnItsWay", message });
 };
 
@@ -235,7 +239,7 @@ const withCheckpoint = async (view: TaskView, { resources }: TaskDeps): Promise<
   if (limit === undefined || view.leaseState !== "held" || since.checkpoint < limit * 1000) return view;
   // While the query fails, only the progress deadline is postponed.
   const committed = await resources
-    .checkpointMs(getTaskResource(view.object))
+    .checkpointMs(getTaskLock(view.object))
     .catch(() => Math.max(0, limit * 1000 - checkpointRetryMs));
   return { ...view, since: { ...since, checkpoint: Math.min(since.checkpoint, committed ?? Infinity) } };
 };
@@ -247,8 +251,13 @@ export const reconcileTask = async (
   memory: TaskMemory,
   signal: AbortSignal,
 ): Promise<Reconciled> => {
-  const plan = async (of: TaskSnapshot) =>
-    planTask(await withCheckpoint(buildTaskView(of, memory, deps.clock), deps));
+  const plan = async (of: TaskSnapshot) => {
+    const view = buildTaskView(of, memory, deps.clock);
+    // A key has a Lease only while it is in use, so the resource's own Lease shows that the resource exists.
+    const { key, ...resource } = getTaskLock(of.object);
+    const hasLease = key === undefined ? view.hasLease : deps.observed.get(resource) !== undefined;
+    return planTask(await withCheckpoint({ ...view, hasLease }, deps));
+  };
   let next = await plan(seen);
   let latest = seen.object;
   for (let steps = 0; next.kind !== "wait"; steps += 1) {
@@ -262,6 +271,10 @@ export const reconcileTask = async (
     latest = object;
     if (next.kind !== "wait") await apply({ deps, object, lease: lease?.lease, memory, signal }, next);
   }
-  const waitMs = Math.min(next.ms, await annotateTask(deps, latest, memory, signal));
+  const waitMs = Math.min(
+    next.ms,
+    await annotateTask(deps, latest, memory, signal),
+    await expireTask(deps, latest, signal),
+  );
   return { requeueAfterMs: Number.isFinite(waitMs) ? Math.max(1, waitMs) : undefined };
 };

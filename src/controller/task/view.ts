@@ -63,7 +63,8 @@ export const buildTaskView = (
     return passedMs;
   };
   const task = loadTask(object);
-  const held = task.attempts.findLast(({ end, held }) => end === undefined && held !== undefined)?.held;
+  const { id, held } =
+    task.attempts.findLast(({ end, held }) => end === undefined && held !== undefined) ?? {};
   // Capped by the Lease's own timestamps, in case this clock is ahead.
   const heldMs = lease === undefined ? 0 : heldSeconds(lease.lease, clock.wall()) * 1000;
   // Measured from the lease expiry stored with the last checkpoint: up to one lease duration late, but never early.
@@ -80,7 +81,11 @@ export const buildTaskView = (
             fenced: true,
           }),
         );
-  const leaseState = held === undefined ? "forgotten" : classifyLease(lease?.lease.view, held, leaseMs <= 0);
+  const recorded = held === undefined ? "forgotten" : classifyLease(lease?.lease.view, held, leaseMs <= 0);
+  // An attempt without a Job reports its outcome before it releases. If its key's Lease was cleaned up, it had expired.
+  const isCleanedUp =
+    recorded === "forgotten" && object.spec.key !== undefined && held?.owner.endsWith(`/${id}`);
+  const leaseState = isCleanedUp ? "lost" : recorded;
   const ended = task.attempts.findLast(({ end }) => end !== undefined);
   const { paused } = memory;
   const planned = task.attempts.find(({ end }) => end === undefined)?.id ?? "";

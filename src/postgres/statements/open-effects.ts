@@ -19,14 +19,15 @@ export const openEffects = (resource: string): Statement<z.infer<typeof row>> =>
 });
 
 /** An effect without a recorded `resendForMs`, such as one from an older client, does not count as resendable. */
-export const taskActivity = (resource: string): Statement<BoundaryActivity> => ({
+export const taskActivity = (resource: string, withCheckpoints = true): Statement<BoundaryActivity> => ({
   text: sql`select
       (select coalesce(jsonb_agg(jsonb_build_object(
           'tokens', jsonb_path_query_array(record, '$.sends[*].token'),
           'inFlight', state = 'sent' and changed_ms <= lease_ms,
           'resendable', coalesce(first_sent_ms < (record #>> '{sends,-1,resendForMs}')::numeric, false))), '[]')
         from fenceline.effects(${resource}, true, 2147483647) where state <> 'intended') as effects,
-      (select coalesce(jsonb_agg(distinct token::text), '[]') from fenceline.checkpoints(${resource})) as "checkpointTokens"`,
+      (select coalesce(jsonb_agg(distinct token::text), '[]') from fenceline.checkpoints(${resource})
+        where ${String(withCheckpoints)}::boolean) as "checkpointTokens"`,
   row: z.object({
     effects: z.array(
       z.object({ tokens: z.array(tokenCodec), inFlight: z.boolean(), resendable: z.boolean() }),

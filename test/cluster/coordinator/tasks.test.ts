@@ -1,12 +1,13 @@
 /** Tests authorization and status updates for tasks on a real API server. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { audience } from "../../../src/api/names.ts";
+import { audience, systemAccount, systemNamespace } from "../../../src/api/names.ts";
 import { taskPath } from "../../../src/api/task-http.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
-import { type Caller, heldBy, makeCaller } from "../../support/fenceline/caller.ts";
+import { type Caller, heldBy, makeCaller, pathOf } from "../../support/fenceline/caller.ts";
 import { type Controller, install, killAll, startController } from "../../support/fenceline/install.ts";
+import { kubectlWith } from "../crds/support.ts";
 import { callerFor, readyResource } from "./support.ts";
 
 let cluster: Lab;
@@ -81,6 +82,71 @@ it("attempts require acquire, decisions require reconcile, and only Fenceline wr
       '{"status":{"state":"Succeeded"}}',
     ),
   ).rejects.toThrow("status is written only by Fenceline");
+});
+
+it("creates tasks only for workers that opt in, never with Jobs, and deletes them after their TTL", async () => {
+  const resource = await readyResource(cluster, { keys: {} });
+  const [namespace = ""] = resource.split("/");
+  const kubectl = (...args: string[]) => cluster.kubectl([...args, "-n", namespace]);
+  await kubectl(
+    "create",
+    "rolebinding",
+    "tasks",
+    "--clusterrole=fenceline-task-worker",
+    `--serviceaccount=${namespace}:creator`,
+  );
+  const creator = await callerFor(cluster, controller, resource, "creator");
+  const worker = await callerFor(cluster, controller, resource);
+  callers.push(creator, worker);
+  const path = taskPath(namespace, "import");
+  const spec = { resource: "orders", key: "Tenant é" };
+  const jobTemplate = { spec: { template: { spec: { containers: [{ name: "app", image: "import:1" }] } } } };
+
+  expect(await worker.post(`${path}/open`, spec)).toMatchObject({
+    status: 403,
+    body: { detail: expect.stringContaining("fenceline-task-worker") },
+  });
+  expect(await creator.post(`${path}/open`, { ...spec, jobTemplate })).toMatchObject({ status: 400 });
+  expect(await creator.post(`${path}/open`, { resource: "absent" })).toMatchObject({ status: 404 });
+  for (const caller of [creator, worker])
+    expect(await caller.post(`${path}/open`, spec)).toMatchObject({
+      body: { state: "Pending", key: spec.key },
+    });
+
+  const asController = `--as=system:serviceaccount:${systemNamespace}:${systemAccount}`;
+  const create = (more: object, ...flags: string[]) =>
+    kubectlWith(cluster, ["create", "-f", "-", ...flags], {
+      apiVersion: "fenceline.dev/v1alpha1",
+      kind: "FencedTask",
+      metadata: { name: "batch", namespace },
+      spec: { ...spec, suspend: true, ...more },
+    });
+  await expect(create({ jobTemplate }, asController)).rejects.toThrow(
+    "only FencedTasks without spec.jobTemplate",
+  );
+  await expect(kubectl("delete", "ft/import", asController)).rejects.toThrow("only finished FencedTasks");
+  for (const key of ["é".repeat(129), "a\0"])
+    await expect(create({ key })).rejects.toThrow("is not a valid key");
+  await create({ jobTemplate });
+  expect(await creator.post(`${taskPath(namespace, "batch")}/open`, spec)).toMatchObject({ status: 400 });
+
+  const patch = (change: object) =>
+    kubectl("patch", "ft/import", "--type=merge", "-p", JSON.stringify({ spec: change }));
+  await expect(patch({ key: "other" })).rejects.toThrow("cannot be changed");
+  const acquire = async (key: string) =>
+    heldBy(await worker.post(`${pathOf(resource)}/acquire`, { attempt: crypto.randomUUID(), key }));
+  expect(await worker.post(`${path}/begin`, await acquire("other"))).toMatchObject({
+    body: { code: "lost" },
+  });
+  const held = await acquire(spec.key);
+  await worker.post(`${path}/begin`, held);
+  expect(await worker.post(`${path}/end`, { ...held, outcome: "Succeeded" })).toMatchObject({
+    body: { state: "Succeeded" },
+  });
+  await patch({ ttlSecondsAfterFinished: 0 });
+  await expect
+    .poll(() => worker.get(path), { timeout: 30_000 })
+    .toMatchObject({ body: { code: "unknown_task" } });
 });
 
 it("does not begin an attempt until the previous attempt's outcome is recorded", async () => {

@@ -10,7 +10,7 @@ metadata:
 rules:
   - apiGroups: [fenceline.dev]
     resources: [fencedresources]
-    verbs: [create, update, patch, delete, deletecollection, acquire]
+    verbs: [create, update, patch, delete, deletecollection, acquire, create-task]
   - apiGroups: [fenceline.dev]
     resources: [fencedtasks]
     verbs: [create, update, patch, delete, deletecollection]
