@@ -5,7 +5,18 @@ export const devFaults = {
     done: "is paused: its lease is no longer renewed; wait for it to expire, or run expire",
   },
   cut: { help: "drop every request from the holder", done: "can no longer reach the coordinator" },
-  resume: { help: "undo pause and cut", done: "is resumed: its next renewal returns the real lease state" },
+  delay: {
+    help: "delay each request from the holder",
+    done: "is slow: each request is delayed until resume",
+  },
+  withhold: {
+    help: "hold back the holder's requests and deliver them late, on resume",
+    done: "has its requests held back: resume delivers them",
+  },
+  resume: {
+    help: "undo pause, cut, delay and withhold",
+    done: "is resumed: its next renewal returns the real lease state",
+  },
   expire: {
     help: "expire the holder's lease now",
     done: "has an expiring lease: the next waiter takes over",
@@ -15,6 +26,8 @@ export const devFaults = {
     done: "will get no response to its next request, which is still processed",
   },
 } as const;
+
+export const defaultDelayMs = 1000;
 
 export type DevFault = keyof typeof devFaults;
 

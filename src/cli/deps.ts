@@ -13,6 +13,7 @@ export const devDefaults = { port: "0", lease: "15" };
 
 /** Flags of `fenceline dev`. */
 export interface DevFlags {
+  keyColumn?: string;
   profiles?: string;
   file?: readonly string[];
   recursive?: boolean;

@@ -2,15 +2,16 @@
  * Declares every command and its options. Implementations are loaded on demand, so that `exec` in a worker does not
  * load the Kubernetes client.
  */
-import { type Command, Option } from "commander";
-import { type CliDeps, devDefaults, type DevFlags } from "./deps.ts";
+import type { Command } from "commander";
+import type { CliDeps } from "./deps.ts";
+import { addDev } from "./dev-commands.ts";
 import { CliError } from "./errors.ts";
 import { addObjects } from "./objects/command.ts";
-import { type DevFault, devFaults } from "../api/dev-faults.ts";
 import type { ClusterFlags } from "./cluster.ts";
 import type { DoctorFlags } from "./commands/doctor.ts";
 import type { EffectFlags, ProbeFlags } from "./commands/effects.ts";
 import { declareExec, type ExecFlags } from "./exec/flags.ts";
+import type { GetKeysFlags } from "./commands/get-keys.ts";
 import type { GetFlags } from "./commands/get.ts";
 import type { HistoryFlags } from "./commands/history.ts";
 import type { GuardFlags } from "./commands/guard-flags.ts";
@@ -65,57 +66,6 @@ const addServers = (program: Command, deps: CliDeps): void => {
     });
 };
 
-/** The local development server and its subcommands. */
-const addDev = (program: Command, deps: CliDeps): void => {
-  const dev = program
-    .command("dev")
-    .description("run a local in-memory Fenceline for evaluation and development, not for production")
-    .option("-f, --file <file...>", "manifests to apply: files, directories, or - for standard input")
-    .option("-R, --recursive", "also read the subdirectories of -f")
-    .option("--keep <folder>", "persist state in this directory and resume from it")
-    .addOption(new Option("--port <port>", "coordinator port").default(devDefaults.port, "any free port"))
-    .option("--lease <seconds>", "lease duration for resources created on first use", devDefaults.lease)
-    .option(
-      "--database-url-file <file>",
-      "file with the URL of a PostgreSQL database to guard; the role must own the tables",
-    )
-    .option("--profiles <file>", "custom gateway profiles")
-    .option("--postgres", "also start a local PostgreSQL server")
-    .option("-o, --output <form>", "json: print one line when ready and one per event")
-    .allowExcessArguments()
-    .action((flags: DevFlags, self: Command) => {
-      const [word] = self.args;
-      const { namespace } = self.optsWithGlobals<DevFlags>();
-      if (word === undefined) return deps.dev({ ...flags, ...(namespace !== undefined && { namespace }) });
-      throw new CliError(
-        "usage",
-        `unknown command: fenceline dev ${word}: see fenceline dev --help; use -f to apply manifests`,
-      );
-    });
-  for (const [fault, { help }] of Object.entries(devFaults))
-    dev
-      .command(fault)
-      .configureHelp({ showGlobalOptions: false })
-      .allowExcessArguments(false)
-      .argument("<holder>", "holder name, or ns/name of the resource it holds")
-      .description(help)
-      .action(async (holder: string) =>
-        (await import("./commands/dev.ts")).inject(fault as DevFault, holder, deps),
-      );
-  dev
-    .command("write")
-    .configureHelp({ showGlobalOptions: false })
-    .description("write to the scratch boundary, which rejects stale tokens; run under fenceline exec")
-    .argument("<text>")
-    .action(async (text: string) => (await import("./commands/dev.ts")).write(text, deps));
-  dev
-    .command("read")
-    .configureHelp({ showGlobalOptions: false })
-    .description("print a resource's value in the scratch boundary")
-    .argument("<ns/name>")
-    .action(async (text: string) => (await import("./commands/dev.ts")).read(text, deps));
-};
-
 const addExec = (program: Command, deps: CliDeps, ended: CliResult): void => {
   const execCommand = declareExec(program)
     .action(async (words: string[], _: unknown, self: Command) => {
@@ -133,12 +83,16 @@ const addResources = (program: Command, deps: CliDeps, ended: CliResult): void =
   program
     .command("get")
     .description("list resources with their holders and tokens")
+    .option("--key <key>", "show one key of the resource")
+    .option("--keys", "list the held keys of the resource")
     .argument("[ns/name]", "show only this resource")
     .option("-A, --all-namespaces", "include all namespaces")
     .option("-o, --output <form>", "wide, json or yaml")
     .action(async (text: string | undefined, _: unknown, self: Command) => {
-      const { get } = await import("./commands/get.ts");
-      await get(text, self.optsWithGlobals<GetFlags>(), deps);
+      const flags = self.optsWithGlobals<GetKeysFlags>();
+      if (flags.key === undefined && flags.keys === undefined)
+        await (await import("./commands/get.ts")).get(text, flags, deps);
+      else await (await import("./commands/get-keys.ts")).getKeys(text, flags, deps);
     });
 
   program
@@ -153,6 +107,7 @@ const addResources = (program: Command, deps: CliDeps, ended: CliResult): void =
   program
     .command("why")
     .description("explain who holds a resource, who is waiting and when it can be granted next")
+    .option("--key <key>", "explain one key of the resource")
     .argument("<ns/name>")
     .action(async (text: string, _: unknown, self: Command) => {
       const { why } = await import("./commands/why.ts");
@@ -209,6 +164,7 @@ const addResources = (program: Command, deps: CliDeps, ended: CliResult): void =
       .command("release")
       .description("force-release a resource from its holder; the next grant has a higher token")
       .argument("<ns/name>")
+      .option("--key <key>", "key to release; required if the resource has keys")
       .option("--force", "required: confirms that the holder may still be running")
       .option("--reason <text>", "reason for the audit record (required)"),
   ).action(async (text: string, _: unknown, self: Command) => {

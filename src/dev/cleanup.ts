@@ -1,4 +1,5 @@
 /** Records the guard's state in each database before `fenceline dev` uses it, and restores that state on exit. */
+import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { type BoundarySpec, parseBoundary } from "../api/boundary-spec.ts";
 import type { DatabaseLogin } from "../api/database-login.ts";
@@ -44,6 +45,27 @@ export const listDatabaseUses = async (
   return uses;
 };
 
+const defaultPolicy = { connectionTokens: "false", roles: "{}", enforcement: "Enforce" };
+
+/** The settings are PostgreSQL literals. Schemas before version 5 have none. */
+const readPolicies = async (database: Database): Promise<Map<string, typeof defaultPolicy>> => {
+  const table = await database.run({
+    text: "select where to_regclass('fenceline.policy') is not null",
+    row: z.unknown(),
+  });
+  if (table.length === 0) return new Map();
+  const rows = await database.run({
+    text: `select resource, connection_tokens::text as "connectionTokens", roles::text, enforcement from fenceline.policy`,
+    row: z.object({
+      resource: z.string(),
+      connectionTokens: z.string(),
+      roles: z.string(),
+      enforcement: z.string(),
+    }),
+  });
+  return new Map(rows.map(({ resource, ...policy }) => [resource, policy]));
+};
+
 /** Undefined if the schema is not installed. */
 const readGuards = async (database: Database) => {
   const schema = await database.run({
@@ -51,7 +73,8 @@ const readGuards = async (database: Database) => {
     row: z.unknown(),
   });
   if (schema.length === 0) return undefined;
-  return database.run({
+  const policies = await readPolicies(database);
+  const guards = await database.run({
     text: `select resource, issuer, mode, advance,
       array(select relid::text from fenceline.guarded g where g.resource = m.resource) as tables from fenceline.mark m`,
     row: z.object({
@@ -62,6 +85,7 @@ const readGuards = async (database: Database) => {
       tables: z.array(z.string()),
     }),
   });
+  return guards.map((guard) => ({ ...guard, policy: policies.get(guard.resource) ?? defaultPolicy }));
 };
 
 interface RecordedDatabase extends DatabaseUse {
@@ -105,12 +129,22 @@ export const makeCleanup = (deps: {
       (guard) => guard.issuer === issuer || (guard.issuer === null && managed.has(guard.resource)),
     );
     const previous = new Map(before?.map((guard) => [guard.resource, guard]));
-    for (const { resource, tables } of ours.filter((guard) => managed.has(guard.resource))) {
+    for (const { resource, tables, mode, advance, policy } of ours.filter((guard) =>
+      managed.has(guard.resource),
+    )) {
       const old = previous.get(resource);
       for (const table of tables)
         if (old?.tables.includes(table) !== true)
           await run(sql`select fenceline.unguard(${table}::oid::regclass)`);
-      if (old !== undefined)
+      const { connectionTokens, roles, enforcement } = old?.policy ?? defaultPolicy;
+      // Connection tokens restrict the mode, so they are off while it changes. They also have their own trigger.
+      if (!isDeepStrictEqual(policy, { connectionTokens, roles, enforcement }))
+        await run(sql`select fenceline.configure_policy(${resource}, false);
+          select fenceline.configure(${resource}, ${old?.mode ?? mode}, ${old?.advance ?? advance});
+          select fenceline.configure_policy(${resource}, ${connectionTokens}, ${roles}, ${enforcement});
+          select fenceline.guard(g.relid, g.resource) from fenceline.guarded g join pg_class c on c.oid = g.relid
+            where g.resource = ${resource}`);
+      else if (old !== undefined)
         await run(sql`select fenceline.configure(${resource}, ${old.mode}, ${old.advance})`);
     }
     // High-water marks are never lowered. Without an issuer, the next run or a cluster continues above them.

@@ -201,6 +201,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
       folder: directory,
       port,
       leaseSeconds,
+      keyColumn: flags.keyColumn,
       keep,
       database,
       manifests,

@@ -88,7 +88,8 @@ export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDat
       if exists (select from pg_tables where schemaname not in ('pg_catalog', 'information_schema', 'fenceline')) then
         grant postgres to developer;
       end if;
-    end $do$`;
+    end $do$;
+    grant fenceline_worker to developer`;
     await database.run({ text, row: z.unknown() });
     return {
       where: database.where,

@@ -7,24 +7,33 @@
  * | `cut` | drops every request | sees renewals fail and stops at its deadline |
  * | `expire` | expires the lease | detects the loss on its next renewal |
  * | `lose-answer` | processes the next request and drops the response | must retry |
- * | `resume` | ends `pause` and `cut` | sees the real lease state |
+ * | `delay` | processes each request after a fixed time | sees slow responses |
+ * | `withhold` | processes requests only on `resume` | times out, and its requests still arrive |
+ * | `resume` | ends `pause`, `cut`, `delay` and `withhold` | sees the real lease state |
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { DevFault } from "../api/dev-faults.ts";
-import type { Term } from "../holder/wire.ts";
+import { defaultDelayMs, type DevFault } from "../api/dev-faults.ts";
+import { isFields, type Term } from "../holder/wire.ts";
 import { attemptOf } from "../core/lease.ts";
+import { describeLock } from "../core/lock-key.ts";
 import { leaseKind } from "../kube/kinds.ts";
-import { keyOf, makeLeases, type ResourceName } from "../kube/leases.ts";
+import { keyOf, lockId, type LockName, makeLeases } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
+import type { Clock } from "../runtime/clock.ts";
 import type { HttpsApp } from "../runtime/http/server.ts";
+import { makeTransit, type Transit } from "./transit.ts";
 
 /** An acquisition attempt seen by the coordinator. */
 interface DevAttempt {
   id: string;
-  resource: ResourceName;
+  resource: LockName;
   label: string | undefined;
   term: Term | undefined;
+  token: string | undefined;
   fault: "pause" | "cut" | undefined;
+  /** Time that requests spend in transit; infinite while they are withheld. */
+  delayMs: number | undefined;
+  transit: Transit;
   losesAnswer: boolean;
   open: Set<FastifyRequest>;
 }
@@ -32,8 +41,16 @@ interface DevAttempt {
 /** A holder affected by a fault. */
 export interface AffectedHolder {
   resource: string;
+  key: string | undefined;
   /** The holder's label, or else its attempt ID. */
   name: string;
+}
+
+interface FaultOptions {
+  /** Selects only the holder of this key. */
+  key?: string | undefined;
+  /** The duration of `delay`. */
+  ms?: number | undefined;
 }
 
 export interface Faults {
@@ -41,11 +58,20 @@ export interface Faults {
    * Applies a fault to a holder, identified by its label or by the `namespace/name` it holds.
    * @throws if no holder matches; the message lists the candidates.
    */
-  inject(fault: DevFault, holder: string): Promise<AffectedHolder[]>;
+  inject(fault: DevFault, holder: string, options?: FaultOptions): Promise<AffectedHolder[]>;
+  /** Delivers every request in transit, so that none blocks the shutdown. */
+  resumeDelayed(): Promise<void>;
+  /** Runs a write under `token`, subject to `delay` and `withhold` of its holder. */
+  deliverWrite<T>(resource: string, token: string, write: () => T): Promise<T>;
 }
 
 /** Maximum number of tracked attempts. */
-const maxAttempts = 1000;
+const maxAttempts = 25_000;
+
+const maxDelayMs = 3_600_000;
+
+/** Marks a request that has completed its time in transit. */
+const deliveredHeader = "fenceline-dev-delivered";
 
 const asString = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);
 
@@ -54,7 +80,11 @@ const dropConnection = ({ raw }: FastifyRequest): void => void raw.socket.destro
 /** Adds hooks that intercept every holder request. */
 export const addFaults = (
   app: HttpsApp,
-  { client, onAcquire }: { client: KubeClient; onAcquire: (resource: ResourceName) => Promise<void> },
+  {
+    client,
+    clock,
+    onAcquire,
+  }: { client: KubeClient; clock: Clock; onAcquire: (resource: LockName) => Promise<void> },
 ): Faults => {
   const attempts = new Map<string, DevAttempt>();
   const leases = makeLeases(client);
@@ -64,14 +94,17 @@ export const addFaults = (
     const verb = /\/:name\/([a-z]+)$/.exec(request.routeOptions.url ?? "")?.[1];
     const body = (request.body ?? {}) as Record<string, unknown>;
     const id = asString(body["attempt"]);
-    if (verb === undefined || id === undefined) return undefined;
+    if (verb === undefined || id === undefined || deliveredHeader in request.headers) return undefined;
     const { namespace = "", name = "" } = request.params as Record<string, string>;
     const attempt = attempts.get(id) ?? {
       id,
-      resource: { namespace, name },
+      resource: { namespace, name, key: asString(body["key"]) },
       label: asString(body["label"]),
       term: undefined,
+      token: undefined,
       fault: undefined,
+      delayMs: undefined,
+      transit: makeTransit(clock),
       losesAnswer: false,
       open: new Set(),
     };
@@ -83,9 +116,35 @@ export const addFaults = (
     return { verb, attempt };
   };
 
+  const delayed = new Set<DevAttempt>();
+
+  const deliverWrite: Faults["deliverWrite"] = async (resource, token, write) => {
+    const sender = [...delayed].find((one) => one.token === token && keyOf(one.resource) === resource);
+    return sender?.delayMs === undefined
+      ? write()
+      : sender.transit.carry(sender.delayMs, async () => write());
+  };
+
+  /** Processes a copy of the request, because its own connection may be closed by now. */
+  const replay = async ({ url, headers, body }: FastifyRequest, reply: FastifyReply): Promise<void> => {
+    const response = await app.inject({
+      method: "POST",
+      url,
+      headers: { authorization: headers.authorization ?? "", [deliveredHeader]: "true" },
+      payload: isFields(body) ? body : {},
+    });
+    await reply.code(response.statusCode).type(String(response.headers["content-type"])).send(response.body);
+  };
+
   app.addHook("preHandler", async (request, reply) => {
     const call = trackCall(request);
-    if (call === undefined) return undefined;
+    if (call === undefined) {
+      // Gateway requests are recognized by their token.
+      const { namespace, name } = request.params as Record<string, string>;
+      if (request.url.startsWith("/v1/"))
+        await deliverWrite(`${namespace}/${name}`, String(request.headers["fencing-token"]), () => {});
+      return undefined;
+    }
     const { verb, attempt } = call;
     attempt.open.add(request);
     if (attempt.fault === "cut") {
@@ -93,6 +152,11 @@ export const addFaults = (
       return reply.hijack();
     }
     if (attempt.fault === "pause" && verb === "renew") return reply.send(attempt.term);
+    if (attempt.delayMs !== undefined) {
+      await attempt.transit.carry(attempt.delayMs, () => replay(request, reply));
+      // Returning the reply would let the handler run a second time if the connection is closed.
+      return reply.hijack();
+    }
     if (verb === "acquire") await onAcquire(attempt.resource);
     return undefined;
   });
@@ -106,14 +170,17 @@ export const addFaults = (
       attempt.losesAnswer = false;
       dropConnection(request);
     } else if (reply.statusCode === 200 && (verb === "acquire" || verb === "renew")) {
-      const { leaseDurationMs, renewAfterMs } = JSON.parse(String(payload)) as Term;
+      const { leaseDurationMs, renewAfterMs, token } = JSON.parse(String(payload)) as Term & {
+        token?: string;
+      };
+      attempt.token ??= token;
       attempt.term = { leaseDurationMs, renewAfterMs };
     }
     return payload;
   });
 
   /** Reads the current holder's attempt ID from the Lease. */
-  const readHolder = async (resource: ResourceName): Promise<string | undefined> => {
+  const readHolder = async (resource: LockName): Promise<string | undefined> => {
     const lease = await leases.get(resource);
     return lease?.view.holder === undefined ? undefined : attemptOf(lease.view.holder);
   };
@@ -134,10 +201,14 @@ export const addFaults = (
     const lease = await leases.get(resource);
     if (lease === undefined) return;
     const { name } = lease.object.metadata;
-    await client.patch(leaseKind, { ...resource, name }, { spec: { leaseDurationSeconds: 1 } });
+    await client.patch(
+      leaseKind,
+      { namespace: resource.namespace, name },
+      { spec: { leaseDurationSeconds: 1 } },
+    );
   };
 
-  const apply = async (fault: DevFault, attempt: DevAttempt): Promise<void> => {
+  const apply = async (fault: DevFault, attempt: DevAttempt, ms: number): Promise<void> => {
     switch (fault) {
       case "pause":
         attempt.fault = fault;
@@ -146,9 +217,16 @@ export const addFaults = (
         attempt.fault = fault;
         for (const request of attempt.open) dropConnection(request);
         return;
+      case "delay":
+      case "withhold":
+        attempt.delayMs = fault === "delay" ? ms : Infinity;
+        delayed.add(attempt);
+        return;
       case "resume":
         attempt.fault = undefined;
-        return;
+        attempt.delayMs = undefined;
+        delayed.delete(attempt);
+        return attempt.transit.flush();
       case "lose-answer":
         attempt.losesAnswer = true;
         return;
@@ -157,22 +235,37 @@ export const addFaults = (
     }
   };
 
+  const resumeDelayed = async (): Promise<void> => {
+    await Promise.all([...delayed].map((attempt) => apply("resume", attempt, 0)));
+  };
+  app.addHook("preClose", resumeDelayed);
+
   return {
-    async inject(fault, holder) {
+    deliverWrite,
+    resumeDelayed,
+    async inject(fault, holder, { key, ms = defaultDelayMs } = {}) {
+      if (!Number.isInteger(ms) || ms < 1 || ms > maxDelayMs)
+        throw new TypeError(`cannot apply ${fault}: the delay must be 1 to ${maxDelayMs} whole milliseconds`);
       const candidates =
         fault === "resume"
-          ? [...attempts.values()].filter((attempt) => attempt.fault !== undefined)
+          ? [...attempts.values()].filter((attempt) => attempt.fault !== undefined || delayed.has(attempt))
           : await held();
-      const targets = candidates.filter(matchesName(holder));
+      const targets = candidates
+        .filter(matchesName(holder))
+        .filter(({ resource }) => key === undefined || resource.key === key);
       if (targets.length === 0) {
-        const there = candidates.map((one) => `${nameOf(one)} (${keyOf(one.resource)})`).join(", ");
+        const there = candidates.map((one) => `${nameOf(one)} (${lockId(one.resource)})`).join(", ");
         const noCandidates = fault === "resume" ? "no holder is paused or cut" : "no lease is held";
         throw new Error(
-          `cannot apply ${fault}: holder ${holder} not found; ${there === "" ? noCandidates : `available: ${there}`}`,
+          `cannot apply ${fault}: holder ${describeLock(holder, key)} not found; ${there === "" ? noCandidates : `available: ${there}`}`,
         );
       }
-      await Promise.all(targets.map((attempt) => apply(fault, attempt)));
-      return targets.map((attempt) => ({ resource: keyOf(attempt.resource), name: nameOf(attempt) }));
+      await Promise.all(targets.map((attempt) => apply(fault, attempt, ms)));
+      return targets.map((attempt) => ({
+        resource: keyOf(attempt.resource),
+        key: attempt.resource.key,
+        name: nameOf(attempt),
+      }));
     },
   };
 };

@@ -7,7 +7,7 @@ import { apiVersion, group } from "../api/names.ts";
 import { resourceText } from "../api/text.ts";
 import { resolveProfile } from "../gateway/profiles.ts";
 import { fencedResourceKind, fencedTaskKind, namespaceKind, secretKind } from "../kube/kinds.ts";
-import { keyOf, type ResourceName } from "../kube/leases.ts";
+import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { renderLoginSecret } from "./database.ts";
@@ -18,8 +18,8 @@ export interface DevResources {
   /** Updates Secrets restored by `--keep`, which still contain the previous run's database URL. */
   refreshLogins(): Promise<void>;
   ensureNamespace(name: string): Promise<void>;
-  /** Creates an undeclared resource and waits until it is ready. */
-  ensure(resource: ResourceName): Promise<void>;
+  /** Creates an undeclared resource, with keys if `resource` has one, and waits until it is ready. */
+  ensure(resource: LockName): Promise<void>;
   /** Creates an undeclared task for the resource of the same name. */
   ensureTask(task: ResourceName): Promise<void>;
   /** Like `kubectl apply`. Throws if the manifest is rejected. */
@@ -77,6 +77,14 @@ const checkBoundary = ({ boundary }: FencedResource["spec"], profiles: CustomPro
     );
 };
 
+/** Mirrors the CRD's CEL rules for keys. */
+const checkKeys = ({ keys, boundary: { advance, postgresql } }: FencedResource["spec"]): void => {
+  if (postgresql?.tables.some(({ keyColumn }) => (keyColumn === undefined) !== (keys === undefined)))
+    throw new Error("spec.keys and a keyColumn on every table require each other: set both or neither");
+  if (keys !== undefined && (advance !== "OnGrant" || postgresql?.mode === "Once"))
+    throw new Error("spec.keys requires advance: OnGrant and mode: Hold");
+};
+
 /** Updated to trigger reconciliation of a resource. */
 const reconcileAnnotation = `${group}/dev-asked`;
 
@@ -98,9 +106,12 @@ export const makeDevResources = (deps: {
   leaseSeconds: number;
   /** Used wherever the manifests supply no Secret; without it, the scratch boundary is. */
   database: DatabaseLogin | undefined;
+  /** Settings of undeclared resources. */
+  keyColumn?: string | undefined;
+  connectionTokens?: boolean;
   profiles?: CustomProfiles;
 }): DevResources => {
-  const { client, clock, leaseSeconds, database } = deps;
+  const { client, clock, leaseSeconds, database, keyColumn = "id", connectionTokens } = deps;
 
   const ensureNamespace = async (name: string): Promise<void> =>
     check(await client.create(namespaceKind, { metadata: { name } }), `namespace ${name}`);
@@ -124,15 +135,20 @@ export const makeDevResources = (deps: {
   };
 
   /** The spec of an undeclared resource, which guards the table of the same name. */
-  const undeclared = ({ name }: ResourceName) => {
+  const undeclared = ({ name, key }: LockName) => {
     const login = { name: "fenceline-dev-database" };
     const managed = database === undefined ? {} : { manage: true, adminSecretRef: login };
     const postgresql = {
       secretRef: login,
       ...managed,
-      tables: [{ name: name.slice(0, maxTableNameLength) }],
+      ...(connectionTokens && { connectionTokens }),
+      tables: [{ name: name.slice(0, maxTableNameLength), ...(key !== undefined && { keyColumn }) }],
     };
-    return { lease: { durationSeconds: leaseSeconds }, boundary: { type: "PostgreSQL", postgresql } };
+    return {
+      lease: { durationSeconds: leaseSeconds },
+      boundary: { type: "PostgreSQL", postgresql },
+      ...(key !== undefined && { keys: {} }),
+    };
   };
 
   const write = async <T extends KubeObject & { spec: object }>(
@@ -153,6 +169,7 @@ export const makeDevResources = (deps: {
   const applyResource = async ({ namespace, name }: ResourceName, manifest: object): Promise<void> => {
     const spec = parseSpec(fencedResourceKind, { namespace, name }, manifest);
     checkBoundary(spec, deps.profiles ?? {});
+    checkKeys(spec);
     const { secretRef, adminSecretRef } = spec.boundary.postgresql ?? {};
     for (const ref of [secretRef, adminSecretRef]) if (ref !== undefined) await ensureLogin(namespace, ref);
     await write(fencedResourceKind, { namespace, name }, spec);
@@ -186,6 +203,25 @@ export const makeDevResources = (deps: {
     await client.patch(fencedResourceKind, resource, { metadata: { annotations } });
   };
 
+  const ensureResource = async (resource: LockName): Promise<void> => {
+    const found = await client.get(fencedResourceKind, resource);
+    if (found.outcome === "found") {
+      if (!isReady(found.object)) await triggerReconcile(resource);
+      return;
+    }
+    await ensureNamespace(resource.namespace);
+    await applyResource(resource, { spec: undeclared(resource) });
+    const until = clock.mono() + readyTimeoutMs;
+    for (;;) {
+      const made = await client.get(fencedResourceKind, resource);
+      if (made.outcome === "absent" || isReady(made.object) || clock.mono() > until) return;
+      await clock.sleep(10);
+    }
+  };
+
+  /** The first requests for many keys of a new resource arrive together. */
+  const pending = new Map<string, Promise<void>>();
+
   return {
     ensureNamespace,
 
@@ -200,19 +236,10 @@ export const makeDevResources = (deps: {
 
     async ensure(resource) {
       if (!isName(resource)) return;
-      const found = await client.get(fencedResourceKind, resource);
-      if (found.outcome === "found") {
-        if (!isReady(found.object)) await triggerReconcile(resource);
-        return;
-      }
-      await ensureNamespace(resource.namespace);
-      await applyResource(resource, { spec: undeclared(resource) });
-      const until = clock.mono() + readyTimeoutMs;
-      for (;;) {
-        const made = await client.get(fencedResourceKind, resource);
-        if (made.outcome === "absent" || isReady(made.object) || clock.mono() > until) return;
-        await clock.sleep(10);
-      }
+      const name = keyOf(resource);
+      const ensuring = pending.get(name) ?? ensureResource(resource).finally(() => pending.delete(name));
+      pending.set(name, ensuring);
+      await ensuring;
     },
 
     async ensureTask({ namespace, name }) {

@@ -1,12 +1,20 @@
 /** Development-only routes for fault injection and the scratch boundary. */
 import { devFaults, isDevFault } from "../api/dev-faults.ts";
 import { problem } from "../api/problem.ts";
+import { describeLock, isLockKey, keyRequirement } from "../core/lock-key.ts";
+import { isFields } from "../holder/wire.ts";
 import { parseToken } from "../core/token.ts";
 import { type HttpsApp, ProblemError } from "../runtime/http/server.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { Faults } from "./faults.ts";
 import type { Scratch } from "./scratch.ts";
 import { messageOf } from "../core/message.ts";
+
+const readKey = (fields: unknown): string | undefined => {
+  const key = isFields(fields) ? fields["key"] : undefined;
+  if (key === undefined || isLockKey(key)) return key;
+  throw new ProblemError(problem("invalid_request", `key: give a string of ${keyRequirement}`));
+};
 
 /** Adds the `/dev` routes, and authentication for them and the in-memory API server. */
 export const addDevRoutes = (
@@ -32,24 +40,27 @@ export const addDevRoutes = (
 
   app.post("/dev/faults/:fault", async (request) => {
     const { fault } = request.params as { fault: string };
-    const { holder } = (request.body ?? {}) as { holder?: unknown };
+    const { holder, ms } = (request.body ?? {}) as { holder?: unknown; ms?: number };
+    const key = readKey(request.body);
     if (!isDevFault(fault) || typeof holder !== "string") {
       const known = Object.keys(devFaults).join(", ");
       throw new ProblemError(problem("invalid_request", `post {"holder": …} to one of ${known}`));
     }
     try {
-      return { met: await injected.inject(fault, holder) };
+      return { met: await injected.inject(fault, holder, { key, ms }) };
     } catch (error) {
-      throw new ProblemError(problem("not_held", messageOf(error)));
+      throw new ProblemError(
+        problem(error instanceof TypeError ? "invalid_request" : "not_held", messageOf(error)),
+      );
     }
   });
 
   const path = "/dev/scratch/:namespace/:name";
-  const answer = (resource: string) => {
-    const { token: writtenWith, ...row } = scratch.read(resource);
-    return { resource, ...row, token: writtenWith?.toString() ?? null };
+  const answer = (resource: string, key: string | undefined) => {
+    const { token: writtenWith, ...row } = scratch.read(resource, key);
+    return { resource, key, ...row, token: writtenWith?.toString() ?? null };
   };
-  app.get(path, async ({ params }) => answer(keyOf(params as ResourceName)));
+  app.get(path, async ({ params, query }) => answer(keyOf(params as ResourceName), readKey(query)));
   app.post(path, async ({ params, headers, body }) => {
     const resource = keyOf(params as ResourceName);
     const sent = headers["fencing-token"];
@@ -66,9 +77,12 @@ export const addDevRoutes = (
           `${resource} was declared without a boundary, so its tokens are not checked: add a boundary, or remove the resource from the manifest`,
         ),
       );
-    const outcome = scratch.write(resource, offered, value);
-    if (outcome === "written") return answer(resource);
+    const key = readKey(body);
+    const outcome = await injected.deliverWrite(resource, String(offered), () =>
+      scratch.write(resource, offered, value, key),
+    );
+    if (outcome === "written") return answer(resource, key);
     const what = offered === undefined ? "a write without a token" : `token ${offered}`;
-    throw new ProblemError(problem(outcome, `${resource} rejected ${what}`, { resource }));
+    throw new ProblemError(problem(outcome, `${describeLock(resource, key)} rejected ${what}`, { resource }));
   });
 };

@@ -8,7 +8,7 @@ import { stringify } from "yaml";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import { controllerConfig } from "../api/config.ts";
 import { leaderLease, systemNamespace } from "../api/names.ts";
-import { taskPath } from "../api/task-http.ts";
+import { openRequest, taskPath } from "../api/task-http.ts";
 import { wallTime } from "../core/time.ts";
 import { makeKubeClient } from "../kube/client.ts";
 import { clusterIdentity } from "../kube/cluster-identity.ts";
@@ -40,6 +40,8 @@ export interface DevServerOptions {
   port: number;
   /** Lease duration of resources created on first use. */
   leaseSeconds: number;
+  /** Key column of keyed resources created on first use. */
+  keyColumn?: string | undefined;
   /** Directory in which state persists across runs. */
   keep?: string | undefined;
   /** Guarded wherever the manifests supply no Secret. */
@@ -77,7 +79,7 @@ export interface Dev {
 const user = "developer";
 const certificateSecret = "fenceline-tls";
 const databaseSecret = "fenceline-database";
-const verbs = ["acquire", "get", "force", "reconcile"];
+const verbs = ["acquire", "create-task", "get", "force", "reconcile"];
 
 /** Event TTL, matching the API server's default. */
 const eventTtlMs = 3_600_000;
@@ -159,6 +161,9 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     clock,
     leaseSeconds,
     database: options.database?.login,
+    keyColumn: options.keyColumn,
+    // Another database may be behind a pooler that rejects connection options.
+    connectionTokens: options.database?.embedded === true,
     profiles: options.profiles ?? {},
   });
   for (const name of ["kube-system", systemNamespace, "default"]) await resources.ensureNamespace(name);
@@ -238,11 +243,15 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
       connect: () => ({ ...api.transport({ name: "controller" }), close: async () => api.stop() }),
       local: {
         extend(app) {
-          injected = addFaults(app, { client, onAcquire: (resource) => resources.ensure(resource) });
-          // Create the task on GET, which is the first request of `exec --task`.
-          app.addHook("preHandler", async ({ method, routeOptions, params }) => {
-            if (method === "GET" && routeOptions.url === taskPath(":namespace", ":name"))
-              await resources.ensureTask(params as ResourceName);
+          injected = addFaults(app, { client, clock, onAcquire: (resource) => resources.ensure(resource) });
+          // GET is the first request of `exec --task`, and `open` that of `runTask`.
+          app.addHook("preHandler", async ({ method, routeOptions: { url }, params, body }) => {
+            const route = taskPath(":namespace", ":name");
+            const task = params as ResourceName;
+            if (method === "GET" && url === route) await resources.ensureTask(task);
+            const spec = url === `${route}/open` ? openRequest.safeParse(body).data : undefined;
+            if (spec !== undefined)
+              await resources.ensure({ namespace: task.namespace, name: spec.resource, key: spec.key });
           });
           addDevRoutes(app, { token, injected, scratch, hasBoundary });
           addKubeRoutes(app, api.transport({ name: "command line" }));

@@ -8,6 +8,7 @@ import { resourceText } from "../api/text.ts";
 import { type Client, connect } from "../client/holding.ts";
 import { fenceRefusal } from "../client/refusal.ts";
 import type { Token } from "../core/token.ts";
+import type { LockRef } from "../holder/lock-order.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
 import { makeMovableClock } from "./clock.ts";
 import { readManifests } from "./manifests.ts";
@@ -25,7 +26,7 @@ export interface DevOptions {
   profilesFile?: string;
 }
 
-/** A running test server. `holder` is a label, or the `namespace/name` it holds; an unknown holder is an error. */
+/** A running test server. `holder` is a label, the `namespace/name` it holds, or `{ resource, key }`; an unknown holder is an error. */
 export interface TestServer extends AsyncDisposable {
   /** The coordinator's URL. Pass it to other processes with `caFile` and `tokenFile`. */
   readonly server: string;
@@ -38,19 +39,23 @@ export interface TestServer extends AsyncDisposable {
   /** Advances the coordinator's clock. Leases that are not renewed meanwhile expire. */
   advance(ms: number): Promise<void>;
   /** Simulates a frozen process: the lease is no longer renewed, and the holder does not notice. */
-  pause(holder: string): Promise<void>;
-  /** Ends `pause` and `cut`. */
-  resume(holder: string): Promise<void>;
+  pause(holder: string | LockRef): Promise<void>;
+  /** Ends the other faults, and delivers the requests that are still in transit. */
+  resume(holder: string | LockRef): Promise<void>;
   /** Drops all of the holder's requests. */
-  cut(holder: string): Promise<void>;
+  cut(holder: string | LockRef): Promise<void>;
+  /** Delays each of the holder's requests and writes by `ms`, on the coordinator's clock. Default: 1,000. */
+  delay(holder: string | LockRef, ms?: number): Promise<void>;
+  /** Holds back the holder's requests and writes. `resume` delivers them late, even if the holder has given up. */
+  withhold(holder: string | LockRef): Promise<void>;
   /** Expires the lease within a second, unless it is renewed. */
-  expire(holder: string): Promise<void>;
+  expire(holder: string | LockRef): Promise<void>;
   /** Processes the holder's next request but drops the response. */
-  loseAnswer(holder: string): Promise<void>;
+  loseAnswer(holder: string | LockRef): Promise<void>;
   /** Writes to the scratch boundary. Rejects with a `FenceRefusal`, as `withFence` does. */
-  write(holding: { resource: string; token: bigint }, value: string): Promise<void>;
-  /** Reads a resource's value from the scratch boundary. */
-  read(resource: string): ScratchRow;
+  write(holding: LockRef & { token: bigint }, value: string): Promise<void>;
+  /** Reads the value of a resource or key from the scratch boundary. */
+  read(resource: string, key?: string): ScratchRow;
   /** Stops the server. `await using` calls this automatically. */
   close(): Promise<void>;
 }
@@ -90,10 +95,12 @@ export const startDev = async ({
   });
   const clients = new Set<Client>();
   const holdings = new Set<ReturnType<Client["hold"]>>();
-  const inject = (fault: DevFault) => async (holder: string) => {
-    await dev.faults.inject(fault, holder);
+  const inject = (fault: DevFault) => async (holder: string | LockRef, ms?: number) => {
+    const { resource, key }: LockRef = typeof holder === "string" ? { resource: holder } : holder;
+    await dev.faults.inject(fault, resource, { key, ms: fault === "delay" ? ms : undefined });
   };
   const close = async () => {
+    await dev.faults.resumeDelayed();
     await Promise.all([...holdings].map((holding) => holding.release()));
     for (const client of clients) client.close();
     await dev.stop();
@@ -120,22 +127,28 @@ export const startDev = async ({
     pause: inject("pause"),
     resume: inject("resume"),
     cut: inject("cut"),
+    delay: inject("delay"),
+    withhold: inject("withhold"),
     expire: inject("expire"),
     loseAnswer: inject("lose-answer"),
-    async write({ resource, token }, value) {
-      const outcome = dev.scratch.write(resource, token as Token, value);
+    async write({ resource, key, token }, value) {
+      const outcome = await dev.faults.deliverWrite(resource, String(token), () =>
+        dev.scratch.write(resource, token as Token, value, key),
+      );
       if (outcome === "written") return;
-      const marks = await dev.scratch.boundary(resource).marks();
-      const accepted = marks.outcome === "ok" ? marks.granted.toString() : undefined;
-      const detail = JSON.stringify({ resource, offered: token.toString(), accepted });
+      const boundary = dev.scratch.boundary(resource);
+      const marks = await boundary.marks();
+      const keyMark = (await boundary.keys?.list())?.find((mark) => mark.key === key)?.token;
+      const accepted = (key === undefined && marks.outcome === "ok" ? marks.granted : keyMark)?.toString();
+      const detail = JSON.stringify({ resource, key, offered: token.toString(), accepted });
       throw fenceRefusal({ code: sqlstates[outcome], detail }) ?? new Error(outcome);
     },
-    read(resource) {
+    read(resource, key) {
       if (!resourceText.safeParse(resource).success)
         throw new TypeError(
           `${JSON.stringify(resource)} is not a valid resource name: use lowercase namespace/name`,
         );
-      return dev.scratch.read(resource);
+      return dev.scratch.read(resource, key);
     },
     close,
     [Symbol.asyncDispose]: close,

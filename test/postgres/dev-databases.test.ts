@@ -98,6 +98,30 @@ test("names and cleans up every database, and keeps guards that were there befor
   }
 });
 
+test("restores the enforcement and connection tokens of an existing guard", { timeout }, async () => {
+  await using server = await startServer(inject("postgres"));
+  const query = (text: string) => server.admin((client) => client.query(text), "postgres");
+  await query("create table orders (id int)");
+  const url = server.url("postgres", "postgres");
+  const env = { HOME: home, FENCELINE_DATABASE_URL: url };
+  await cli(["guard", "install", "--table", "orders", "--resource", "shop/orders"], { env });
+  const listTriggers = async () =>
+    (await query("select tgname from pg_trigger where tgrelid = 'orders'::regclass order by 1")).rows;
+  const before = await listTriggers();
+  const insert = () => query("insert into orders values (1)").then(() => "accepted", String);
+  {
+    const manifest = manifests("orders", url).replace(
+      "manage:",
+      "enforcement: Audit, connectionTokens: true, manage:",
+    );
+    await using dev = await startDev(["-n", "shop", "-f", "-"], manifest);
+    await (await dev.acquire("shop/orders")).release();
+    await expect.poll(insert, { timeout: 30_000 }).toBe("accepted");
+  }
+  expect(await insert()).toContain("missing_fencing_token");
+  expect(await listTriggers()).toEqual(before);
+});
+
 test.each(["a new database", "data kept by a version that handed out the superuser"])(
   "--postgres takes over from a holder that stalls in its transaction, with %s",
   { timeout },

@@ -3,9 +3,11 @@ import type { Condition } from "../../api/crd.ts";
 import type { Transfer } from "../../api/fenced-resource.ts";
 import { leaseAnnotations, guaranteeMeaning } from "../../api/names.ts";
 import type { WallTime } from "../../core/time.ts";
+import type { KubeClient } from "../../kube/types.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
 import { parseResourceArg } from "./get.ts";
+import { readHeldKeys } from "../output/keys.ts";
 import { ago, holderText, leaseText, readOne, type ResourceView } from "../output/show.ts";
 import { columns, type Paint, paintFor, printable } from "../output/text.ts";
 import { explain } from "./why.ts";
@@ -40,6 +42,25 @@ const facts = (one: ResourceView, now: WallTime): [string, string][] => {
         ] satisfies [string, string][])),
     ["Waiters", String(state.waiters)],
     ...(state.suspended ? ([["Suspended", "no new grants"]] satisfies [string, string][]) : []),
+  ];
+};
+
+/** Replaces the facts about the single holder, which a keyed resource does not have. */
+const keyedFacts = async (
+  client: KubeClient,
+  one: ResourceView,
+  now: WallTime,
+): Promise<[string, string][]> => {
+  const { keys, lease } = one.resource.spec;
+  if (keys === undefined) return facts(one, now);
+  const held = (await readHeldKeys(client, one.resource, () => now)).filter(({ state }) => !state.expired);
+  return [
+    ...facts(one, now).filter(([name]) => !["Holder", "Lease", "Tokens", "Waiters"].includes(name)),
+    [
+      "Keys",
+      `${held.length} held, at most ${keys.maxLive}; removed after ${keys.idleSeconds} s without a holder`,
+    ],
+    ["Lease", `${lease.durationSeconds} s per key`],
   ];
 };
 
@@ -78,7 +99,12 @@ export const describe = async (text: string, flags: ClusterFlags, deps: CliDeps)
       rows.length < 2 ? "" : `\n${paint("bold", title)}\n${columns(rows, "  ", deps.stdout.columns)}`;
     deps.stdout.write(
       `${columns([[explain(one, now)]], "", deps.stdout.columns)}\n` +
-        columns(facts(one, now).map(([name, value]) => [paint("bold", `${name}:`), printable(value)])) +
+        columns(
+          (await keyedFacts(client, one, now)).map(([name, value]) => [
+            paint("bold", `${name}:`),
+            printable(value),
+          ]),
+        ) +
         part("Conditions", conditionRows(conditions, now, paint)) +
         part("Transfers, newest first", transferRows(transfers, now)),
     );

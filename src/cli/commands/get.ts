@@ -1,5 +1,5 @@
 /** `fenceline get`: lists resources as a table, JSON or YAML. */
-import { stringify } from "yaml";
+import { Scalar, stringify } from "yaml";
 import type { ResourceName } from "../../kube/leases.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
@@ -35,11 +35,23 @@ export const parseResourceArg = (text: string, namespace: string): ResourceName 
   return name;
 };
 
-/** Serializes a value for scripts, removing terminal control characters from its strings. */
+const controlCharacter = /(?!\n)[\p{C}\p{Zl}\p{Zp}]/gu;
+const toHex = (text: string, digits: number) => text.codePointAt(0)?.toString(16).padStart(digits, "0");
+const escapeJson = (character: string) => character.replaceAll(/./gs, (unit) => `\\u${toHex(unit, 4)}`);
+const escapeYaml = (character: string) => `\\U${toHex(character, 8)}`;
+const toQuotedScalar = (text: string) => Object.assign(new Scalar(text), { type: Scalar.QUOTE_DOUBLE });
+
+/** Serializes a value for scripts. Terminal control characters are removed from strings, but escaped in keys, which must stay exact. */
 export const serialize = (value: unknown, output: "json" | "yaml"): string =>
   output === "json"
-    ? `${JSON.stringify(printableDeep(value), undefined, 2)}\n`
-    : stringify(printableDeep(value), { lineWidth: 0 });
+    ? `${JSON.stringify(printableDeep(value, String), undefined, 2)}\n`.replaceAll(
+        controlCharacter,
+        escapeJson,
+      )
+    : stringify(printableDeep(value, toQuotedScalar), { lineWidth: 0, doubleQuotedAsJSON: true }).replaceAll(
+        controlCharacter,
+        escapeYaml,
+      );
 
 export const get = async (text: string | undefined, flags: GetFlags, deps: CliDeps): Promise<void> => {
   const output = parseOutputFormat(flags.output);

@@ -2,20 +2,22 @@
 import { splitCode } from "../../api/checks.ts";
 import type { FencedTask, FencedTaskStatus } from "../../api/fenced-task.ts";
 import { taskLabel } from "../../api/names.ts";
+import { describeLock } from "../../core/lock-key.ts";
 import { classifyPod, describePod } from "../../core/pod.ts";
 import type { TaskState } from "../../core/task.ts";
 import { messageOf } from "../../core/message.ts";
 import type { WallTime } from "../../core/time.ts";
 import type { DecisionBody } from "../../holder/task-client.ts";
 import { attemptPodKind, fencedResourceKind, fencedTaskKind } from "../../kube/kinds.ts";
-import { keyOf, type ResourceName } from "../../kube/leases.ts";
+import { keyOf, type LockName } from "../../kube/leases.ts";
 import type { KubeClient } from "../../kube/types.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import { checkedReason, type CoordinatorFlags, connectCoordinator, unwrapReply } from "../coordinator.ts";
 import type { CliDeps } from "../deps.ts";
 import { CliError } from "../errors.ts";
 import { parseOutputFormat, serialize, parseResourceArg } from "./get.ts";
-import { ago, holderText, leaseText, readOne, readPages } from "../output/show.ts";
+import { readLock } from "../output/keys.ts";
+import { ago, holderText, leaseText, readPages } from "../output/show.ts";
 import { columns, type Paint, paintFor, printable } from "../output/text.ts";
 
 export interface TaskFlags extends ClusterFlags {
@@ -52,6 +54,7 @@ const initialStatus: FencedTaskStatus = {
 const toTaskRecord = ({ metadata, spec, status = initialStatus }: FencedTask) => ({
   task: keyOf(metadata),
   resource: keyOf({ namespace: metadata.namespace, name: spec.resource }),
+  key: spec.key,
   ...status,
 });
 
@@ -105,7 +108,7 @@ export const list = async (flags: TaskFlags, deps: CliDeps): Promise<void> => {
             String(task.attemptsStarted),
             last === undefined ? "" : attemptOwner(last),
             task.checkpoint?.sequence ?? "",
-            ...(isWide ? [task.resource, task.generation] : []),
+            ...(isWide ? [describeLock(task.resource, task.key), task.generation] : []),
           ];
         }),
       ]),
@@ -153,11 +156,11 @@ const nextCommands = ({ task, resource, state, reason }: ReturnType<typeof toTas
 /** Reads the current holder and expiry from the Lease, because renewals do not update the task's status. */
 const describeCurrentHolder = async (
   client: KubeClient,
-  resource: ResourceName,
+  resource: LockName,
   now: () => WallTime,
 ): Promise<string> => {
   try {
-    const one = await readOne(client, resource, now);
+    const one = await readLock(client, resource, now);
     return `${holderText(one.state) || "nobody"}: ${leaseText(one, now())}`;
   } catch (error) {
     return `cannot be read: ${messageOf(error)}`;
@@ -178,6 +181,14 @@ const diagnose = async (
     const resource = await client.get(fencedResourceKind, { namespace, name: spec.resource });
     if (resource.outcome === "absent" && status.reason !== "ResourceMissing")
       facts.push(["Blocked", `FencedResource ${namespace}/${spec.resource} does not exist: create it`]);
+    if (
+      resource.outcome === "found" &&
+      (resource.object.spec.keys === undefined) !== (spec.key === undefined)
+    )
+      facts.push([
+        "Blocked",
+        `spec.key does not match the resource's spec.keys: create the task again ${spec.key === undefined ? "with" : "without"} a key`,
+      ]);
     const pods = await readPages(client, attemptPodKind, {
       namespace,
       labelSelector: `${taskLabel}=${name}`,
@@ -211,7 +222,7 @@ export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promi
     const means = isSuspended ? "no attempt begins until spec.suspend is false" : meaning[task.state];
     const facts: [string, string][] = [
       ["Task", task.task],
-      ["Resource", task.resource],
+      ["Resource", describeLock(task.resource, task.key)],
       ["State", `${shownState(task.state, paint)} (${printable(task.reason)}): ${means}`],
       [
         "Checkpoint",
@@ -219,7 +230,7 @@ export const show = async (text: string, flags: TaskFlags, deps: CliDeps): Promi
       ],
     ];
     if (task.state === "Leased" || task.state === "Running") {
-      const resource = { namespace: ref.namespace, name: found.object.spec.resource };
+      const resource = { namespace: ref.namespace, name: found.object.spec.resource, key: task.key };
       facts.push([
         "Held by",
         printable(await describeCurrentHolder(client, resource, () => deps.clock.wall())),

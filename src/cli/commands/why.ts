@@ -15,6 +15,7 @@
 import { splitCode } from "../../api/checks.ts";
 import { injectLabel, podAnnotations } from "../../api/injection.ts";
 import { validTokenRange } from "../../core/lease.ts";
+import { describeLock } from "../../core/lock-key.ts";
 import { splitNames } from "../../core/pod-roles.ts";
 import { classifyPod } from "../../core/pod.ts";
 import type { WallTime } from "../../core/time.ts";
@@ -26,18 +27,21 @@ import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
 import { explainHolderPod } from "../holder-pod.ts";
 import { parseResourceArg } from "./get.ts";
-import { readOne, readPages, type ResourceView, secondsBetween, parseTimestamp } from "../output/show.ts";
+import { checkKeyFlag, type KeyFlags } from "../key-flag.ts";
+import { readLock } from "../output/keys.ts";
+import { readPages, type ResourceView, secondsBetween, parseTimestamp } from "../output/show.ts";
 import { columns, printable, formatSeconds } from "../output/text.ts";
 
 const stripFraction = (text: string): string => text.replace(/\.\d+(?=Z$)/, "");
 
 const describeHolder = ({ state }: ResourceView, now: WallTime): string => {
-  const { resource, holder, holderLabel, holderPod, highestToken, expired } = state;
+  const { key, holder, holderLabel, holderPod, highestToken, expired } = state;
+  const resource = describeLock(state.resource, key);
   const since = parseTimestamp(state.acquired);
   const end = parseTimestamp(state.leaseExpiry);
   if (holder === null)
     return highestToken === "0"
-      ? `${resource} has never been held.`
+      ? `${resource} ${key === undefined ? "has never been held" : "is not held"}.`
       : `${resource} is not held; the last token was ${highestToken}.`;
   const from =
     since === undefined
@@ -53,6 +57,8 @@ const describeHolder = ({ state }: ResourceView, now: WallTime): string => {
 const describeWaiters = (one: ResourceView): string | undefined => {
   const { resource, state } = one;
   const { waiters } = state;
+  // Waiters are not reported per key.
+  if (state.key !== undefined) return undefined;
   if (waiters === 0) return findGrantBlocker(one) === undefined ? "No clients are waiting." : undefined;
   const names = Object.values(resource.status?.waitersByReplica ?? {}).flatMap((each) => each.names ?? []);
   if (names.length === 0) return waiters === 1 ? "One client is waiting." : `${waiters} clients are waiting.`;
@@ -109,7 +115,7 @@ const explainUnqueuedPod = async (
   client: KubeClient,
   { resource, state }: ResourceView,
 ): Promise<string | undefined> => {
-  if (state.waiters > 0) return undefined;
+  if (state.waiters > 0 || resource.spec.keys !== undefined) return undefined;
   const { namespace, name } = resource.metadata;
   try {
     const pods = await readPages(client, podKind, { namespace, labelSelector: `${injectLabel}=true` });
@@ -131,19 +137,33 @@ const explainUnqueuedPod = async (
   }
 };
 
+const describeKeyed = (one: ResourceView): (string | undefined)[] => {
+  const { resource } = one.state;
+  const blocker = findGrantBlocker(one);
+  return [
+    `${resource} has one lock per key.`,
+    blocker && `New grants are blocked: ${blocker}.`,
+    `List the held keys with fenceline get ${resource} --keys, or explain one with fenceline why ${resource} --key KEY.`,
+  ];
+};
+
 /** Builds the explanation from the same objects that `get` reads. */
 export const explain = (one: ResourceView, now: WallTime, pod?: string): string =>
   printable(
-    [describeHolder(one, now), pod, describeWaiters(one), describeNextGrant(one, now)]
+    (one.resource.spec.keys !== undefined && one.state.key === undefined
+      ? describeKeyed(one)
+      : [describeHolder(one, now), pod, describeWaiters(one), describeNextGrant(one, now)]
+    )
       .filter(Boolean)
       .join(" "),
   );
 
-export const why = async (text: string, flags: ClusterFlags, deps: CliDeps): Promise<void> => {
+export const why = async (text: string, flags: ClusterFlags & KeyFlags, deps: CliDeps): Promise<void> => {
+  const key = checkKeyFlag(flags);
   const { client, namespace, close } = connect(flags, deps);
   const now = () => deps.clock.wall();
   try {
-    const one = await readOne(client, parseResourceArg(text, namespace), now);
+    const one = await readLock(client, { ...parseResourceArg(text, namespace), key }, now);
     const pod = await explainHolderPod(client, one);
     deps.stdout.write(columns([[explain(one, now(), pod)]], "", deps.stdout.columns));
     const hint = await explainUnqueuedPod(client, one);

@@ -10,13 +10,16 @@ import type { CliDeps, Out } from "../deps.ts";
  */
 export const printable = (text: string): string => text.replaceAll(/[\p{C}\p{Zl}\p{Zp}]+/gu, " ").trim();
 
-/** Applies {@link printable} to every string in a value. */
-export const printableDeep = (value: unknown): unknown => {
+/** Applies {@link printable} to every string in a value, or `onKey` to a field named `key`. */
+export const printableDeep = (value: unknown, onKey: (key: string) => unknown = printable): unknown => {
   if (typeof value === "string") return printable(value);
-  if (Array.isArray(value)) return value.map(printableDeep);
+  if (Array.isArray(value)) return value.map((inner) => printableDeep(inner, onKey));
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([name, inner]) => [printable(name), printableDeep(inner)]),
+    Object.entries(value).map(([name, inner]) => [
+      printable(name),
+      name === "key" && typeof inner === "string" ? onKey(inner) : printableDeep(inner, onKey),
+    ]),
   );
 };
 
