@@ -63,3 +63,10 @@ test.each([{}, { spec: "?" }, { metadata: 3, spec: { template: [] } }])(
     expect(attemptJob(taskWith(template), "import-1").spec).toMatchObject({ completions: 1 });
   },
 );
+
+test("passes the task's key to the pod", () => {
+  const task = taskWith({});
+  expect(attemptJob({ ...task, spec: { ...task.spec, key: "Tenant 7" } }, "import-1")).toMatchObject({
+    spec: { template: { metadata: { annotations: { "fenceline.dev/key": "Tenant 7" } } } },
+  });
+});

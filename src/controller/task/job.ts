@@ -52,7 +52,14 @@ export const attemptJob = ({ metadata, spec }: FencedTask, id: string): Draft<Jo
     backoffLimit: 0,
     podReplacementPolicy: "Failed",
     template: {
-      metadata: notes(pod, { [injectLabel]: "true" }, { [podAnnotations.resources]: spec.resource }),
+      metadata: notes(
+        pod,
+        { [injectLabel]: "true" },
+        {
+          [podAnnotations.resources]: spec.resource,
+          ...(spec.key !== undefined && { [podAnnotations.key]: spec.key }),
+        },
+      ),
       spec: { ...asFields(pod["spec"]), restartPolicy: "Never" },
     },
   };
