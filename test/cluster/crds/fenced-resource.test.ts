@@ -125,6 +125,11 @@ describe("rejected on create", () => {
       'spec.boundary.type: Unsupported value: "Redis": supported values: "None", "PostgreSQL", "Gateway"',
     ],
     [
+      "connection tokens in mode Once",
+      { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, connectionTokens: true, mode: "Once" } } },
+      "requires mode Hold and advance OnGrant: change those fields, or remove this one",
+    ],
+    [
       "manage without adminSecretRef",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, manage: true } } },
       "must be set if and only if manage is true: set both or neither",
