@@ -44,20 +44,31 @@ const startController = async (name: string) => {
   const { cert, key } = coordinatorCertificate();
   const certificate = { certFile: writeFile("cert", cert), keyFile: writeFile("key", key) };
   const loopback = { host: "127.0.0.1", port: 0 };
-  const serving = await serve(controllerConfig.parse({ listen: loopback, ops: loopback, certificate, logLevel: "error" }), {
-    clock,
-    random,
-    process: { on: () => {}, exit: () => {} },
-    hostname: "controller",
-    connect: () => ({ ...api.transport({ name: "controller" }), close: async () => api.stop() }),
-    local: { extend: () => {}, settled: async () => {}, drivers: {} },
+  const serving = await serve(
+    controllerConfig.parse({ listen: loopback, ops: loopback, certificate, logLevel: "error" }),
+    {
+      clock,
+      random,
+      process: { on: () => {}, exit: () => {} },
+      hostname: "controller",
+      connect: () => ({ ...api.transport({ name: "controller" }), close: async () => api.stop() }),
+      local: { extend: () => {}, settled: async () => {}, drivers: {} },
+    },
+  );
+  const client = connect({
+    server: `https://127.0.0.1:${serving.port}`,
+    caFile: certificate.certFile,
+    tokenFile: writeFile("token", "worker"),
   });
-  const client = connect({ server: `https://127.0.0.1:${serving.port}`, caFile: certificate.certFile, tokenFile: writeFile("token", "worker") });
   const metadata = { namespace: "shop", name };
   return {
     client,
     apply: (postgresql: object) =>
-      resources.apply({ kind: "FencedResource", metadata, spec: { boundary: { type: "PostgreSQL", postgresql } } }),
+      resources.apply({
+        kind: "FencedResource",
+        metadata,
+        spec: { boundary: { type: "PostgreSQL", postgresql } },
+      }),
     status: async () => {
       const found = await kube.get(fencedResourceKind, metadata);
       return found.outcome === "found" ? found.object.status : undefined;
@@ -71,7 +82,10 @@ const startController = async (name: string) => {
 
 /** Inserts rows until `finish`, which asserts that the writer still makes progress and that no transaction failed. */
 const startPgbench = async (table: string, role: string, application: string, options = "") => {
-  const script = writeFile(application, `begin;\ninsert into ${table} values ('${application}');\n\\sleep 5 ms\ncommit;\n`);
+  const script = writeFile(
+    application,
+    `begin;\ninsert into ${table} values ('${application}');\n\\sleep 5 ms\ncommit;\n`,
+  );
   const running = promisify(execFile)(
     path.join(serverPrograms(), "pgbench"),
     ["-n", "-M", "prepared", "-c", "3", "-T", "300", "-f", script, server.url(role, db.name)],
@@ -80,7 +94,8 @@ const startPgbench = async (table: string, role: string, application: string, op
   const output = running.then(({ stdout }) => stdout, String);
   onTestFinished(() => void running.child.kill());
   const count = async (): Promise<number> =>
-    (await db.admin.query(`select count(*)::int from ${table} where writer = $1`, [application])).rows[0].count;
+    (await db.admin.query(`select count(*)::int from ${table} where writer = $1`, [application])).rows[0]
+      .count;
   await expect.poll(count, eventually).toBeGreaterThan(0);
   return {
     async finish() {
@@ -113,17 +128,36 @@ test.for(["managed", "manual"])(
       roles: ["worker"],
       connectionTokens: true,
     };
-    if (name === "manual") await guard("install", "--table", name, "--role", "worker", "--connection-tokens", "--enforcement", "Audit");
+    if (name === "manual")
+      await guard(
+        "install",
+        "--table",
+        name,
+        "--role",
+        "worker",
+        "--connection-tokens",
+        "--enforcement",
+        "Audit",
+      );
     await controller.apply({ ...spec, enforcement: "Audit" });
-    const boundary = { roles: { fenced: ["worker"], exempt: ["admin", "issuer", "postgres", "reader", "web"] } };
+    const boundary = {
+      roles: { fenced: ["worker"], exempt: ["admin", "issuer", "postgres", "reader", "web"] },
+    };
     await expect.poll(controller.status, eventually).toMatchObject({ guarantee: "Advisory", boundary });
     expect(JSON.stringify(await controller.status())).toContain("is in audit mode");
     await legacy.finish();
-    expect((await guard("audit", "--reset")).stdout).toMatch(/^ROLE.*\nworker +legacy +public\.\w+ +no token +\d+ +\S+Z\n$/);
+    expect((await guard("audit", "--reset")).stdout).toMatch(
+      /^ROLE.*\nworker +legacy +public\.\w+ +no token +\d+ +\S+Z\n$/,
+    );
 
     await using holding = await acquire(controller.client, resource, { waitMs: eventually.timeout });
     const job = await startPgbench(name, "worker", "job", `-c fenceline.tokens=${resource}:${holding.token}`);
-    expect(JSON.parse((await guard("audit", "-o", "json")).stdout)).toEqual({ resource, enforcement: "Audit", items: [], unrecorded: 0 });
+    expect(JSON.parse((await guard("audit", "-o", "json")).stdout)).toEqual({
+      resource,
+      enforcement: "Audit",
+      items: [],
+      unrecorded: 0,
+    });
 
     await controller.apply({ ...spec, enforcement: "Enforce" });
     await expect.poll(controller.status, eventually).toMatchObject({ guarantee: "Fenced", boundary });

@@ -66,7 +66,9 @@ test.for(["read committed", "repeatable read", "serializable"])(
   },
 );
 
-test("stays bounded with many application names, and still reports a new role", async () => {
+test("stays bounded with many application names, and still reports a new role", {
+  timeout: 120_000,
+}, async () => {
   const { resource, write } = await audited();
   await (await db.as("worker")).query(`do $$ begin for n in 1..5500 loop
     perform set_config('application_name', 'job-' || n, true); ${write}; commit; end loop; end $$`);

@@ -5,7 +5,7 @@ import { startDatabase } from "../support/postgres/file.ts";
 import { carrying, countBlocked, guardedWith } from "../support/postgres/policy.ts";
 import { stateOf, transact } from "../support/postgres/world.ts";
 
-const { server, db } = await startDatabase();
+const { server, db } = await startDatabase({ settings: { wal_level: "logical" } });
 const guarded = () => guardedWith(db, "connection_tokens => true");
 const connect = (entries: string) => db.connect("worker", carrying(entries));
 const rejection = (code: string, hint: string) => ({ code, hint: expect.stringContaining(hint) });
@@ -116,6 +116,34 @@ test("C5: the connection's token never replaces an explicit one", async () => {
   const stale = await connect(`${resource}:41`);
   expect(await transact(stale, { resource, token: 42 }, write)).toBe("00000");
   expect(await transact(stale, { resource }, write)).toBe("FNC01");
+});
+
+test("can be turned on and off for several tables, including partitions and children", async () => {
+  const { table, resource } = await db.guarded(42);
+  await db.admin.query(`create table child () inherits (${table}); create table events (id int) partition by list (id);
+    create table other_events partition of events default; grant insert on child, other_events to worker`);
+  const worker = await connect(`${resource}:42`);
+  for (const on of [false, true, false]) {
+    await db.admin.query(`select fenceline.configure_policy('${resource}', ${on});
+      select fenceline.guard('${table}', '${resource}'), fenceline.guard('events', '${resource}')`);
+    for (const name of ["child", "other_events"])
+      expect(await stateOf(worker.query(`insert into ${name} values (7)`))).toBe(on ? "00000" : "FNC02");
+  }
+});
+
+test("rejects rows that a subscription applies", { timeout: 90_000 }, async () => {
+  const { table, resource } = await guarded();
+  await db.admin.query("create database source");
+  await server.admin(async (source) => {
+    await source.query(`create table ${table} (id int primary key); create publication feed for all tables`);
+    await source.query("select pg_create_logical_replication_slot('feed', 'pgoutput')");
+    await source.query(`insert into ${table} values (9)`);
+  }, "source");
+  await db.admin.query(`create subscription feed connection 'host=127.0.0.1 port=${server.port} user=postgres dbname=source'
+    publication feed with (create_slot = false, copy_data = false)`);
+  await expect.poll(async () => (await db.mark(resource)).refused, { timeout: 60_000 }).not.toBe("0");
+  await db.admin.query("alter subscription feed disable");
+  expect((await db.admin.query(`select from ${table}`)).rowCount).toBe(3);
 });
 
 test("fails closed with a remedy behind a PgBouncer that drops the option", async () => {

@@ -14,7 +14,15 @@ const open = (text: string) => ({ outcome: "open", message: expect.stringContain
 test("install changes only the settings whose flags are given", async () => {
   const { table, resource, write } = await guardedWith(db, "true, '{worker}', 'Audit'");
   const worker = await db.connect("worker", carrying(`${resource}:42`));
-  const { stdout } = await guard("install", "--resource", resource, "--table", table, "--enforcement", "Enforce");
+  const { stdout } = await guard(
+    "install",
+    "--resource",
+    resource,
+    "--table",
+    table,
+    "--enforcement",
+    "Enforce",
+  );
   expect(stdout).toContain("rejects every write by worker without");
   const writeBoth = async () => [await stateOf(worker.query(write)), await stateOf(db.admin.query(write))];
   expect(await writeBoth()).toEqual(["00000", "00000"]);
@@ -30,14 +38,25 @@ test.for([
 ] as const)("install rejects %s and changes nothing", async ([flags, message]) => {
   const { resource } = await guardedWith(db, "connection_tokens => true");
   expect((await guard("install", "--resource", resource, ...flags.split(" "))).stderr).toContain(message);
-  expect(await verifyGuard(db.open(), resource, { ...wanted, connectionTokens: true })).toEqual({ outcome: "proven" });
+  expect(await verifyGuard(db.open(), resource, { ...wanted, connectionTokens: true })).toEqual({
+    outcome: "proven",
+  });
 });
 
 test("the plan installs the policy, whatever characters a role name has", async () => {
   const role = `it's\n"odd"`;
   await db.admin.query(`create role ${db.admin.escapeIdentifier(role)}`);
   await db.admin.query("create database planned");
-  const { stdout } = await guard("plan", "--resource", "a/b", "--table", "t", "--role", role, "--connection-tokens");
+  const { stdout } = await guard(
+    "plan",
+    "--resource",
+    "a/b",
+    "--table",
+    "t",
+    "--role",
+    role,
+    "--connection-tokens",
+  );
   const { rows } = await server.admin(async (client) => {
     await client.query(`create table t (id int); ${stdout}`);
     return client.query("select roles from fenceline.policy, pg_trigger where tgname = 'fenceline_enter'");
@@ -50,7 +69,9 @@ test("verify probes as an exempt role, lists the roles, and reports a renamed on
   const { resource } = await guardedWith(db, "roles => '{nightly}'");
   expect(await guard("verify", "--resource", resource)).toMatchObject({
     code: 0,
-    stdout: expect.stringMatching(/FNC02 +FNC01 +00000\n\nFenced roles: +nightly\nExempt roles: +admin, issuer, postgres, reader, worker\n/),
+    stdout: expect.stringMatching(
+      /FNC02 +FNC01 +00000\n\nFenced roles: +nightly\nExempt roles: +admin, issuer, postgres, reader, worker\n/,
+    ),
   });
   await db.admin.query("alter role nightly rename to weekly");
   expect(await verifyGuard(db.open(), resource, { ...wanted, roles: ["nightly"] })).toMatchObject({
@@ -58,7 +79,9 @@ test("verify probes as an exempt role, lists the roles, and reports a renamed on
     scope: { fenced: ["weekly"] },
   });
   await db.admin.query("drop role weekly; create role nightly nologin");
-  expect(await verifyGuard(db.open(), resource, { ...wanted, roles: ["nightly"] })).toMatchObject(open("no login role"));
+  expect(await verifyGuard(db.open(), resource, { ...wanted, roles: ["nightly"] })).toMatchObject(
+    open("no login role"),
+  );
 });
 
 test("a guard in audit mode passes neither verify nor an earlier release's probe", async () => {

@@ -141,6 +141,13 @@ const forms = [
     guarded: thousandRows("guarded", enter),
   },
   {
+    name: "rows",
+    title: "1,000 rows, with a connection token",
+    clients: [1],
+    plain: thousandRows("plain", "true"),
+    guarded: thousandRows("carried", "true"),
+  },
+  {
     name: "peer-single",
     title: "one statement, against a hand-written trigger",
     clients: [4],

@@ -126,7 +126,9 @@ describe("rejected on create", () => {
     ],
     [
       "connection tokens in mode Once",
-      { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, connectionTokens: true, mode: "Once" } } },
+      {
+        boundary: { type: "PostgreSQL", postgresql: { ...postgresql, connectionTokens: true, mode: "Once" } },
+      },
       "requires mode Hold and advance OnGrant: change those fields, or remove this one",
     ],
     [

@@ -17,7 +17,11 @@ language sql stable set search_path = pg_catalog, pg_temp as $fn$
       select *, null::text from (
         select 'fenceline_statement', case when r.relkind = 'p' and t.depth > 0 then 32 else 60 end, 'A', 'fenceline.judge'
         union all select 'fenceline_row', 31, 'A', 'fenceline.judge_row' where r.relkind = 'p'
-        union all select 'fenceline_apply', 31, 'R', 'fenceline.judge_row' where r.relkind <> 'p'
+        -- A BEFORE ROW trigger makes PostgreSQL lock each row first, even if it does not fire. Earlier releases require
+        -- that form, so only guards with connection tokens use AFTER.
+        union all select 'fenceline_apply',
+          case when exists (select from fenceline.policy p where p.resource = $2 and p.connection_tokens) then 29 else 31 end,
+          'R', 'fenceline.judge_row' where r.relkind <> 'p'
       ) unkeyed where g.key_column is null
       union all select 'fenceline_statement', case when r.relkind = 'p' and t.depth > 0 then 32 else 34 end, 'A',
         'fenceline.judge_truncate', null where g.key_column is not null

@@ -2,7 +2,7 @@
 -- release the row lock by rolling back to a savepoint, wait for an advance, and restore the claim manually. [R]
 --
 -- `judge` runs once, AFTER the STATEMENT, so that `UPDATE … WHERE … AND (SELECT fenceline.enter(…))` passes.
--- `judge_row` runs BEFORE each ROW where no statement trigger fires: in logical replication and in direct writes to
+-- `judge_row` runs for each ROW where no statement trigger fires: in logical replication and in direct writes to
 -- partitions.
 --
 -- Like `enter`, it is one statement for speed. It repeats every check of `enter`, so a claim permits nothing more.
