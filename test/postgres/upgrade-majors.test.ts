@@ -28,7 +28,17 @@ const installSchema = async (server: PostgresServer, version: number): Promise<v
   const program = programs.get(version);
   if (program !== undefined) {
     const env = { HOME: "/nonexistent", FENCELINE_DATABASE_URL: server.url("dba", "shop") };
+    // Since PostgreSQL 16, dc53770 can install without a superuser only with this setting.
+    const selfGrant = (value: string) =>
+      server.admin(async (client) => {
+        const { rowCount } = await client.query(
+          "select from pg_settings where name = 'createrole_self_grant'",
+        );
+        if (rowCount === 1) await client.query(`alter role dba set createrole_self_grant = '${value}'`);
+      });
+    if (version === 1) await selfGrant("set, inherit");
     await promisify(execFile)(process.execPath, [program, "guard", "install"], { env });
+    await selfGrant("");
     return;
   }
   const installer = openServer(server, "dba", "shop");

@@ -35,6 +35,8 @@ export interface PostgresBoundaryDeps extends MarkDeps {
 
 /** After a failover, a read sent to the old primary delays reopening for this long. */
 const readTimeoutMs = 5_000;
+/** How long the end of audit mode waits for open transactions with invalid writes. */
+const enforceLockMs = 1_000;
 
 const forbidden = async (database: Pick<Database, "run">, signal?: AbortSignal): Promise<Marks> => {
   const [{ login } = { login: "" }] = await database.run(currentLogin, { signal });
@@ -121,7 +123,7 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
     async verify(signal) {
       // Only an explicit Enforce ends a manually configured audit. If this fails, verification reports the difference.
       if (wanted.enforcement === "Enforce")
-        await queryOptional(enforce(resource), { lockMs: graceMs, signal });
+        await queryOptional(enforce(resource), { lockMs: enforceLockMs, signal });
       return verifyGuard(database, resource, wanted, signal);
     },
     ...(install !== undefined && { install }),
