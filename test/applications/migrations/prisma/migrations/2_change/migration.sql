@@ -1,0 +1,5 @@
+ALTER TABLE "orders" ADD COLUMN "currency" TEXT,
+ALTER COLUMN "cents" SET DATA TYPE BIGINT,
+ALTER COLUMN "writer" SET DATA TYPE VARCHAR(20);
+
+UPDATE "orders" SET "currency" = 'EUR';
