@@ -64,7 +64,7 @@ export const readAddresses = (
 export const withDatabase = async <T>(
   flags: DatabaseFlags,
   deps: CliDeps,
-  use: (database: Database) => Promise<T>,
+  use: (database: Database & { address: DatabaseAddress }) => Promise<T>,
 ): Promise<T> => {
   const database = await openFirst(readAddresses(flags, deps), deps.clock);
   try {

@@ -7,6 +7,8 @@ import type { CliDeps } from "./deps.ts";
 import { addDev } from "./dev-commands.ts";
 import { CliError } from "./errors.ts";
 import { addObjects } from "./objects/command.ts";
+import { defineInit } from "./init/flags.ts";
+import { type DevFault, devFaults } from "../api/dev-faults.ts";
 import type { ClusterFlags } from "./cluster.ts";
 import type { DoctorFlags } from "./commands/doctor.ts";
 import type { EffectFlags, ProbeFlags } from "./commands/effects.ts";
@@ -31,6 +33,7 @@ export const addCommands = (program: Command, deps: CliDeps, ended: CliResult): 
   addDev(program, deps);
   addExec(program, deps, ended);
   addResources(program, deps, ended);
+  defineInit(databaseOptions(program.command("init")), deps);
   addGuard(program, deps, ended);
   addObjects(program, deps);
   addEffects(program, deps);

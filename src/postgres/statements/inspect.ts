@@ -1,0 +1,32 @@
+import { z } from "zod";
+import { fill, type Statement } from "../sql.ts";
+import { sqlFile } from "../sql-file.ts";
+import type { TableName } from "./guard.ts";
+
+const names = z.array(z.string());
+
+const row = z.object({
+  roles: names,
+  /** Roles that could disable the guard on one of the tables. */
+  canDisable: names,
+  /** Login roles, other than superusers, that can write to one of the tables. */
+  writers: names,
+  owners: names,
+  /** Tables with row security. */
+  rowSecurity: names,
+  /** GRANT statements for a new worker role, without their TO clause. */
+  grants: names,
+  /** Set if the resource or one of the tables already has a guard. */
+  conflict: z.string().nullable(),
+});
+export type DatabaseInspection = z.infer<typeof row>;
+
+/** The grants cover `tables`, and the tables and sequences that the role `model` can access. */
+export const inspectDatabase = (
+  resource: string,
+  tables: readonly TableName[],
+  model = "",
+): Statement<DatabaseInspection> => ({
+  text: fill(sqlFile("statements/inspect"), { resource, tables: JSON.stringify(tables), model }),
+  row,
+});
