@@ -134,6 +134,23 @@ describe.for(servers)("PostgreSQL $major", ({ server }) => {
     expect(await db.guard("verify")).toMatchObject({ code: 0 });
   });
 
+  test("a keyed table can be backfilled, extended and replaced, and its key column changed while unguarded", async () => {
+    const db = await applicationDatabase(server, `${partitioned}; alter table orders add tenant int, add cents int; insert into orders values (1, 7, 5)`);
+    expect(await db.guard("install", "--table", "orders", "--key-column", "tenant")).toMatchObject({ code: 0 });
+    await db.admin.query(`grant fenceline_migrator, fenceline_admin to ${db.name}`);
+    for (const migration of [
+      "update orders set cents = 6; alter table orders alter cents type bigint",
+      "create table rest partition of orders default; alter table orders detach partition high",
+      "drop table orders; create table orders (id int, tenant int)",
+      `select fenceline.unguard('orders'); alter table orders alter tenant type bigint;
+        select fenceline.guard_keys('orders', 'shop/orders', 'tenant')`,
+    ]) {
+      await db.owner.query(migration);
+      expect(await stateOf(db.job.query("insert into orders values (2, 7)"))).toBe("FNC02");
+      expect(await db.guard("verify")).toMatchObject({ code: 0 });
+    }
+  });
+
   test.for(["Hold", "Once"])("unguard and guard do not deadlock with writers in mode %s", async (mode) => {
     const db = await prepare(plain);
     await db.admin.query(

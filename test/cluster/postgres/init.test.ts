@@ -13,7 +13,7 @@ test("the guide's three commands make an existing table Fenced", { timeout: 240_
   await world.sql("create database existing");
   await server.admin((client) => client.query("create table orders (id serial primary key)"), "existing");
   const directory = await mkdtemp(path.join(cluster.access.cache, "init-"));
-  const main = path.join(import.meta.dirname, "../../../src/main.ts");
+  const main = path.join(import.meta.dirname, "../../../bin/fenceline.js");
   await writeFile(path.join(directory, "admin.url"), server.url("postgres", "existing"));
   await writeFile(
     path.join(directory, "fenceline"),

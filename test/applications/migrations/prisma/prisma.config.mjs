@@ -5,7 +5,8 @@ import { defineConfig } from "prisma/config";
 export default defineConfig({
   experimental: { adapter: true },
   engine: "js",
-  adapter: async () => new PrismaPg({ connectionString: process.env.DATABASE_URL }),
+  // Uses the PG* environment variables. A connection string would override the name of the shadow database.
+  adapter: async () => new PrismaPg({}),
   schema: "schema.prisma",
   migrations: { path: process.env.MIGRATIONS },
 });
