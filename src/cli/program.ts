@@ -8,7 +8,6 @@ import { addDev } from "./dev-commands.ts";
 import { CliError } from "./errors.ts";
 import { addObjects } from "./objects/command.ts";
 import { defineInit } from "./init/flags.ts";
-import { type DevFault, devFaults } from "../api/dev-faults.ts";
 import type { ClusterFlags } from "./cluster.ts";
 import type { DoctorFlags } from "./commands/doctor.ts";
 import type { EffectFlags, ProbeFlags } from "./commands/effects.ts";

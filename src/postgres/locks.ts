@@ -9,7 +9,8 @@ import { z } from "zod";
 import type { Session } from "./database.ts";
 import { DatabaseError, databaseError } from "./errors.ts";
 import { gateClass } from "./schema/fragments.ts";
-import { sql } from "./sql.ts";
+import { fill, sql } from "./sql.ts";
+import { sqlFile } from "./sql-file.ts";
 
 export interface BlockingLock {
   /** A repeatable statement that takes the lock. */
@@ -34,6 +35,10 @@ export const tableLock = (table: string, mode: "share row exclusive" | "access e
       union select i.inhrelid from tree t join pg_inherits i on i.inhparent = t.relid) select relid from tree)
     and (${mode} = 'access exclusive' or l.mode not in ('AccessShareLock', 'RowShareLock'))`,
 });
+
+/** Statements that lock tables in the same way from a script. `tables` are in SQL syntax. */
+export const lockTablesScript = (tables: readonly string[]): string =>
+  fill(sqlFile("statements/lock-tables"), { tables: JSON.stringify(tables) });
 
 /** Describes any lock on the guard's own objects. */
 export const guardLock = {

@@ -143,20 +143,13 @@ test("reports unknown for a locked table, but still detects a bypass", async () 
   expect(await boundary.verify()).toEqual({ outcome: "proven" });
 });
 
-test("explains a trigger that needs a privilege the probe lacks", async () => {
+test("verifies a table whose own trigger needs a privilege that the probe lacks", async () => {
   const { table, resource } = await db.guarded(42);
   await db.admin.query(`create table public.audit (at timestamptz);
     create function public.audit() returns trigger language plpgsql as
       'begin insert into public.audit values (now()); return null; end';
     create trigger audit after update on ${table} for each statement execute function public.audit()`);
   const boundary = boundaryOf(resource);
-  expect(await boundary.verify()).toMatchObject({
-    outcome: "open",
-    message: expect.stringContaining(
-      "grant fenceline_prober the privileges that the table's triggers and policies need",
-    ),
-  });
-  await db.admin.query("grant insert on public.audit to fenceline_prober");
   expect(await boundary.verify()).toEqual({ outcome: "proven" });
 });
 

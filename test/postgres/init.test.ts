@@ -25,7 +25,9 @@ const runSetup = (directory: string, url: string) =>
 const runAs = async (connectionString: string, statement: string, options?: string) => {
   const client = new Client({ connectionString, options });
   await client.connect();
-  return stateOf(client.query(statement)).finally(() => client.end());
+  const state = await stateOf(client.query(statement));
+  await client.end();
+  return state;
 };
 
 test("the generated files fence a new worker role without a superuser, and leave the application working", async () => {
@@ -111,6 +113,30 @@ test("adds a resource for an existing role to a database that has the schema", a
   for (const client of [db.job, db.admin])
     expect(await stateOf(client.query("delete from customers"))).toBe("FNC02");
   await db.owner.query("delete from customers; alter table customers alter id type bigint");
+});
+
+test("the setup script yields to a transaction that locks the tables in the opposite order", async () => {
+  const db = await applicationDatabase(server, tables);
+  const directory = path.join(lab.folder, "init-busy");
+  await db.fenceline(
+    "init",
+    "--resource",
+    "shop/busy",
+    "--table",
+    odd,
+    "orders",
+    "--all-roles",
+    "--output-dir",
+    directory,
+  );
+  await db.admin.query(`alter database ${db.name} set deadlock_timeout = '1h'`);
+  const writer = await db.connect(db.jobRole);
+  await writer.query("begin; delete from orders");
+  const setup = runSetup(directory, server.url("postgres", db.name));
+  await Promise.race([db.blocked(1), setup]);
+  await writer.query(`delete from ${odd}; commit`);
+  await setup;
+  expect(await stateOf(writer.query(`delete from ${odd}`))).toBe("FNC02");
 });
 
 test("rejects invalid input with one line and prints no files", async () => {

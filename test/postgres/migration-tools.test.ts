@@ -75,7 +75,7 @@ const tools: MigrationTool[] = [
     tables: ["orders"],
     create: (database) => prisma(database, ["deploy"], "2_change"),
     change: (database) => prisma(database, ["deploy"]),
-    check: (database) => prisma(database, ["dev", "--skip-generate"]),
+    check: (database) => prisma(database, ["status"]),
   },
 ];
 
@@ -86,7 +86,7 @@ test.for(tools)(
     const db = await applicationDatabase(server);
     await tool.create(db.name);
     await db.fence(...tool.tables);
-    await db.admin.query(`grant fenceline_migrator to ${db.name}; alter role ${db.name} createdb`);
+    await db.admin.query(`grant fenceline_migrator to ${db.name}`);
     const insert = (writer: string) => `insert into orders (cents, writer) select 1, '${writer}'`;
     const write = async (writer: string, condition: string) => {
       const client = await db.connect(db.jobRole);

@@ -135,8 +135,13 @@ describe.for(servers)("PostgreSQL $major", ({ server }) => {
   });
 
   test("a keyed table can be backfilled, extended and replaced, and its key column changed while unguarded", async () => {
-    const db = await applicationDatabase(server, `${partitioned}; alter table orders add tenant int, add cents int; insert into orders values (1, 7, 5)`);
-    expect(await db.guard("install", "--table", "orders", "--key-column", "tenant")).toMatchObject({ code: 0 });
+    const db = await applicationDatabase(
+      server,
+      `${partitioned}; alter table orders add tenant int, add cents int; insert into orders values (1, 7, 5)`,
+    );
+    expect(await db.guard("install", "--table", "orders", "--key-column", "tenant")).toMatchObject({
+      code: 0,
+    });
     await db.admin.query(`grant fenceline_migrator, fenceline_admin to ${db.name}`);
     for (const migration of [
       "update orders set cents = 6; alter table orders alter cents type bigint",

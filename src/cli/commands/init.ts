@@ -36,7 +36,7 @@ const writeFiles = (directory: string, files: Readonly<Record<string, string>>):
 
 export const init = async (flags: InitFlags, deps: CliDeps): Promise<void> => {
   const request = parseInitFlags(flags);
-  const plan = await withDatabase(flags, deps, (database) => planInit(database, request));
+  const plan = await withDatabase(flags, deps, (database) => planInit(database, request, deps.random));
   const files = {
     ...(plan.installsSchema && { "schema.sql": renderSchemaSql() }),
     "setup.sql": renderSetupSql(plan),

@@ -1,5 +1,4 @@
 /** Validates the flags of `fenceline init` against the database, and decides what to create. */
-import { randomBytes } from "node:crypto";
 import { systemNamespace } from "../../api/names.ts";
 import { namespaceText, nameText, resourceText } from "../../api/text.ts";
 import { checkTables } from "../../boundary/postgres/install.ts";
@@ -9,6 +8,7 @@ import { backupRoles } from "../../postgres/statements/backup-roles.ts";
 import { readSchemaVersion, tableText } from "../../postgres/statements/guard.ts";
 import { type DatabaseInspection, inspectDatabase } from "../../postgres/statements/inspect.ts";
 import type { DatabaseAddress } from "../../postgres/url.ts";
+import type { Random } from "../../runtime/clock.ts";
 import { parseGuardSettings, parseResource, parseTables } from "../commands/guard-flags.ts";
 import { CliError } from "../errors.ts";
 import type { InitFlags } from "./flags.ts";
@@ -88,12 +88,13 @@ const findObstacle = (
   return missing === undefined ? undefined : `role ${missing} does not exist: create it, or correct its name`;
 };
 
+const note = (text: string, items: readonly string[]) =>
+  items.length > 0 ? [`${text}: ${items.join(", ")}`] : [];
+
 /** Describes the effects on existing users of the database. */
 const listNotes = (request: InitRequest, found: DatabaseInspection, backups: readonly string[]): string[] => {
   const { workerRole, migrationRole, allRoles } = request;
   const others = found.writers.filter((role) => role !== workerRole && !(allRoles && role === migrationRole));
-  const note = (text: string, items: readonly string[]) =>
-    items.length > 0 ? [`${text}: ${items.join(", ")}`] : [];
   return [
     ...note(
       allRoles
@@ -124,7 +125,11 @@ const clusterUrl = (
 };
 
 /** Reads the database without changing it. @throws CliError or DatabaseError */
-export const planInit = async (database: Database & { address: DatabaseAddress }, request: InitRequest) => {
+export const planInit = async (
+  database: Database & { address: DatabaseAddress },
+  request: InitRequest,
+  random: Random,
+) => {
   const { address, where } = database;
   const url = clusterUrl(address, request.databaseHost);
   await checkTables(database, request.tables);
@@ -145,9 +150,9 @@ export const planInit = async (database: Database & { address: DatabaseAddress }
   if (/^(localhost$|127\.|\[::1\])/.test(url.hostname))
     notes.push(`The Secrets point to ${url.host}. If pods use another address, set --database-host`);
   const login = (role: string) => {
-    const password = randomBytes(24).toString("hex");
+    const password = random.uuid();
     const withLogin = Object.assign(new URL(url), { username: encodeURIComponent(role), password });
-    return { role, password, url: withLogin.href };
+    return { role, password, salt: random.uuid(), url: withLogin.href };
   };
   const worker = found.roles.includes(request.workerRole) ? undefined : login(request.workerRole);
   return {

@@ -1,7 +1,8 @@
 /** Renders the database side of `fenceline init`. */
+import { lockTablesScript } from "../../postgres/locks.ts";
 import { installation } from "../../postgres/schema.ts";
 import { createLogin, grantTo } from "../../postgres/statements/create-login.ts";
-import { configure, guardTable, registerTable } from "../../postgres/statements/guard.ts";
+import { configure, guardTable, registerTable, tableText } from "../../postgres/statements/guard.ts";
 import { configurePolicy } from "../../postgres/statements/policy.ts";
 import type { InitPlan } from "./plan.ts";
 
@@ -22,31 +23,30 @@ export const renderSetupSql = (plan: InitPlan): string => {
     "-- tables with CREATEROLE.\n\\set ON_ERROR_STOP on\nset client_encoding = 'UTF8';\nbegin;\nset local client_min_messages = warning;\n",
     plan.installsSchema ? "\\ir schema.sql\n" : "",
     section("The controller records each new token.", [
-      ...createLogin(issuer.role, issuer.password, database),
+      ...createLogin(issuer, database),
       grantTo("grant fenceline_issuer", issuer.role),
     ]),
     section("The workload writes with its token.", [
-      ...(worker === undefined ? [] : createLogin(worker.role, worker.password, database)),
+      ...(worker === undefined ? [] : createLogin(worker, database)),
       ...["grant fenceline_worker", ...plan.grants].map((grant) => grantTo(grant, workerRole)),
     ]),
     section(
       "Migrations change guarded tables without a token, in every database of this server.",
       migrationRole === undefined ? [] : [grantTo("grant fenceline_migrator", migrationRole)],
     ),
-    section(
-      "The guard. If a table is busy, the script fails instead of blocking its writers: run it again.",
-      [
-        "set local lock_timeout = '500ms'",
-        ...tables.map((table) => registerTable(table, resource).text),
-        configure(resource, "Hold", "OnGrant").text,
-        configurePolicy(resource, {
-          connectionTokens: true,
-          roles: plan.allRoles ? [] : [workerRole],
-          enforcement: plan.enforcement,
-        }).text,
-        ...tables.map((table) => guardTable(table, resource).text),
-      ],
-    ),
+    section("The resource and its settings.", [
+      ...tables.map((table) => registerTable(table, resource).text),
+      configure(resource, "Hold", "OnGrant").text,
+      configurePolicy(resource, {
+        connectionTokens: true,
+        roles: plan.allRoles ? [] : [workerRole],
+        enforcement: plan.enforcement,
+      }).text,
+    ]),
+    section("The triggers. Short lock waits let queued writers pass between attempts.", [
+      lockTablesScript(tables.map(tableText)),
+      ...tables.map((table) => guardTable(table, resource).text),
+    ]),
     "commit;\n",
   ].join("");
 };

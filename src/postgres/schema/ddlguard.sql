@@ -139,6 +139,7 @@ begin
         end loop;
       end if;
 
+      continue when not exists (select from pg_class x where x.oid = changed.relid and x.relkind = 'p');
       command := (select string_agg(d.statement, '; ') from @detached_triggers(root_resource) d);
       continue when command is null;
       if not migrating then
