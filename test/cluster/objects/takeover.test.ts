@@ -183,7 +183,9 @@ test("rejects the retry of a write whose response was lost, after a coordinator 
   await caller.release("shop/deploy", b);
 }, 120_000);
 
-test("in 200 races between a writing holder and the next grant, no stale write is stored", async () => {
+const races = process.env["FENCELINE_LONG"] === "1" ? 200 : 20;
+
+test("in races between a writing holder and the next grant, no stale write is stored", async () => {
   const ref = { namespace: "shop", name: "race" };
   await kubectl("create cm race");
   await lab.apply(fencedObjects("shop", "race", [configMapRef("race")]));
@@ -205,7 +207,7 @@ test("in 200 races between a writing holder and the next grant, no stale write i
     while (await write(token));
   };
   let a = await acquire();
-  for (let round = 0; round < 200; round += 1) {
+  for (let round = 0; round < races; round += 1) {
     await caller.release("shop/race", a);
     const stale = writeUntilRejected(a.token);
     const b = await acquire();
