@@ -8,7 +8,7 @@ import { HoldLost } from "../holder/lease.ts";
 import type { LockRef } from "../holder/lock-order.ts";
 import type { NoGrant } from "../holder/wait.ts";
 import { HoldBusy, HoldNested, HoldRefused, HoldUnreachable } from "./errors.ts";
-import { type AcquireCall, findOwnLease, runInScope, withDisposeScope } from "./nesting.ts";
+import { type LeaseRequest, findOwnLease, runInScope, withDisposeScope } from "./nesting.ts";
 
 /** Options of `acquire` and `withHolding`. */
 export interface AcquireOptions {
@@ -86,7 +86,7 @@ export const prepareAcquisition = (
   client: Holder,
   { resource, key }: LockRef,
   { waitMs, contactMs }: AcquireOptions,
-): AcquireCall => {
+): LeaseRequest => {
   if (typeof resource !== "string" || !/^[^/]+\/[^/]+$/.test(resource))
     throw new TypeError(
       `${JSON.stringify(resource)} is not a valid resource name: write namespace/name, in lower case`,
@@ -99,7 +99,7 @@ export const prepareAcquisition = (
   return { client, resource, key };
 };
 
-const waitForGrant = async (acquisition: AcquireCall, options: AcquireOptions) => {
+const waitForGrant = async (acquisition: LeaseRequest, options: AcquireOptions) => {
   const { client, resource, key } = acquisition;
   const lock = describeLock(resource, key);
   const { contactMs = 10_000, label = hostname(), onTrouble = warn(lock), signal } = options;
@@ -134,7 +134,7 @@ const waitForGrant = async (acquisition: AcquireCall, options: AcquireOptions) =
 
 /** Waits for the lease. `hold` and `token` are for task requests. */
 export const acquireLease = async (
-  acquisition: AcquireCall,
+  acquisition: LeaseRequest,
   options: AcquireOptions,
 ): Promise<{ holding: Holding; hold: HolderAttempt; token: Token }> => {
   const { resource, key } = acquisition;
@@ -160,7 +160,7 @@ export const acquireLease = async (
 };
 
 interface HeldLeases {
-  acquisitions: readonly AcquireCall[];
+  acquisitions: readonly LeaseRequest[];
   holdings: readonly Holding[];
   signal: AbortSignal | undefined;
 }

@@ -21,7 +21,7 @@ import {
   workAndRelease,
 } from "./acquisition.ts";
 import { exitCodeOf, HoldBusy, HoldRefused, HoldUnreachable } from "./errors.ts";
-import { type AcquireCall, rememberInCaller, withDisposeScope } from "./nesting.ts";
+import { type LeaseRequest, rememberInCaller, withDisposeScope } from "./nesting.ts";
 
 export type { AcquireOptions, Holding };
 export { exitCodeOf, HoldBusy, HoldLost, HoldRefused, HoldUnreachable };
@@ -150,7 +150,7 @@ const prepareAll = (client: Client, locks: readonly (string | LockRef)[], option
   );
 };
 
-const acquireLeases = (acquisitions: readonly AcquireCall[], options: AcquireOptions): Promise<Holding[]> =>
+const acquireLeases = (acquisitions: readonly LeaseRequest[], options: AcquireOptions): Promise<Holding[]> =>
   acquireInOrder(
     acquisitions,
     { clock: systemClock, waitMs: options.waitMs, signal: options.signal },

@@ -7,7 +7,7 @@ import type { Holder } from "../holder/holder.ts";
 import type { LockRef } from "../holder/lock-order.ts";
 
 /** One call of `acquire`. */
-export interface AcquireCall extends LockRef {
+export interface LeaseRequest extends LockRef {
   readonly client: Holder;
   /** Set once the lease is granted. */
   isHeld?: () => boolean;
@@ -17,9 +17,9 @@ export interface AcquireCall extends LockRef {
 
 interface CallerContext {
   /** Acquisitions whose scope contains the running code. */
-  enclosing: readonly AcquireCall[];
+  enclosing: readonly LeaseRequest[];
   /** Recent acquisitions by this code, or by functions that it started without awaiting them. */
-  earlier: readonly AcquireCall[];
+  earlier: readonly LeaseRequest[];
 }
 
 const maxEarlier = 32;
@@ -27,13 +27,13 @@ const maxEarlier = 32;
 const storage = new AsyncLocalStorage<CallerContext>();
 const currentContext = (): CallerContext => storage.getStore() ?? { enclosing: [], earlier: [] };
 
-const contextWith = (acquisitions: readonly AcquireCall[]): CallerContext => {
+const contextWith = (acquisitions: readonly LeaseRequest[]): CallerContext => {
   for (const acquisition of acquisitions) acquisition.scoped = true;
   const { enclosing, earlier } = currentContext();
   return { enclosing: [...enclosing.filter((one) => one.isHeld?.()), ...acquisitions], earlier };
 };
 
-export const runInScope = <Result>(acquisitions: readonly AcquireCall[], work: () => Result): Result =>
+export const runInScope = <Result>(acquisitions: readonly LeaseRequest[], work: () => Result): Result =>
   storage.run(contextWith(acquisitions), work);
 
 /**
@@ -42,7 +42,7 @@ export const runInScope = <Result>(acquisitions: readonly AcquireCall[], work: (
  */
 export const withDisposeScope = <Target extends { release(): Promise<unknown> }>(
   target: Target,
-  acquisitions: readonly AcquireCall[],
+  acquisitions: readonly LeaseRequest[],
 ): Target & AsyncDisposable => {
   const dispose = async (): Promise<void> => void (await target.release());
   return Object.defineProperty(
@@ -58,13 +58,13 @@ export const withDisposeScope = <Target extends { release(): Promise<unknown> }>
 };
 
 /** Records acquisitions that may never get a scope. Call it before the first `await`, in the caller's context. */
-export const rememberInCaller = (acquisitions: readonly AcquireCall[]): void => {
+export const rememberInCaller = (acquisitions: readonly LeaseRequest[]): void => {
   const { enclosing, earlier } = currentContext();
   storage.enterWith({ enclosing, earlier: [...earlier, ...acquisitions].slice(-maxEarlier) });
 };
 
 /** Finds the caller's own lease on the same lock. Without `scoped`, it may belong to a concurrent function instead. */
-export const findOwnLease = ({ client, resource, key }: AcquireCall): AcquireCall | undefined => {
+export const findOwnLease = ({ client, resource, key }: LeaseRequest): LeaseRequest | undefined => {
   const { enclosing, earlier } = currentContext();
   return [...enclosing, ...earlier.filter(({ scoped }) => scoped !== true)].find(
     (one) => one.client === client && one.resource === resource && one.key === key && one.isHeld?.(),

@@ -5,6 +5,8 @@ import { type Clock, sleepBy } from "../runtime/clock.ts";
 export interface MovableClock extends Clock {
   /** Advances by `ms` and resolves after firing the timers that become due, in order. */
   advance(ms: number): Promise<void>;
+  /** Cancels all timers, which would otherwise keep the test process alive. */
+  clear(): void;
 }
 
 interface Timer {
@@ -43,6 +45,10 @@ export const makeMovableClock = (system: Clock): MovableClock => {
     wall: () => wallTime(system.wall() + BigInt(Math.round(ahead * 1000))),
     timer,
     sleep: (ms, signal) => sleepBy(timer, ms, signal),
+    clear() {
+      for (const entry of timers) entry.cancel();
+      timers.clear();
+    },
     async advance(ms) {
       const until = after(mono(), ms);
       for (let entry = nextDue(until); entry; entry = nextDue(until)) {

@@ -255,7 +255,7 @@ export const addFaults = (
         .filter(({ resource }) => key === undefined || resource.key === key);
       if (targets.length === 0) {
         const there = candidates.map((one) => `${nameOf(one)} (${lockId(one.resource)})`).join(", ");
-        const noCandidates = fault === "resume" ? "no holder is paused or cut" : "no lease is held";
+        const noCandidates = fault === "resume" ? "no holder is paused, cut or delayed" : "no lease is held";
         throw new Error(
           `cannot apply ${fault}: holder ${describeLock(holder, key)} not found; ${there === "" ? noCandidates : `available: ${there}`}`,
         );

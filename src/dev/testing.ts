@@ -104,6 +104,7 @@ export const startDev = async ({
     await Promise.all([...holdings].map((holding) => holding.release()));
     for (const client of clients) client.close();
     await dev.stop();
+    clock.clear();
     rmSync(directory, { recursive: true, force: true });
   };
   return {

@@ -159,8 +159,18 @@ describe("the tarball", { timeout: 120_000 }, () => {
   it("runs the test kit under Jest on Node 22", async () => {
     await writeFile(
       join(project, "kit.test.js"),
-      `const { acquire, StaleToken } = require("fenceline");
+      `const { acquire, runTask, StaleToken } = require("fenceline");
 const { startDev } = require("fenceline/testing");
+test("runs a slow task and reports its nested acquire", async () => {
+  const dev = await startDev();
+  const client = dev.connect();
+  const result = await runTask(client, { resource: "shop/accounts", key: "7", id: "sync" }, async (task) => {
+    await dev.delay(task, 1);
+    return acquire(client, "shop/accounts", { key: "7" }).catch((error) => error.code);
+  });
+  await dev.close();
+  expect(result).toEqual({ status: "completed", value: "nested" });
+}, 60_000);
 test("rejects a paused worker", async () => {
   const dev = await startDev();
   const worker = await acquire(dev.connect(), "shop/orders");
@@ -174,7 +184,7 @@ test("rejects a paused worker", async () => {
     const { stderr } = await run(consumerTool("node"), [consumerTool("jest"), "kit.test.js"], {
       cwd: project,
     });
-    expect(stderr).toMatch(/Tests: +1 passed, 1 total/);
+    expect(stderr).toMatch(/Tests: +2 passed, 2 total/);
   });
 
   it("has no dependencies and lists the bundled packages with their licenses", async () => {
