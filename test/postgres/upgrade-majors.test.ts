@@ -58,6 +58,8 @@ const createReleased = async (server: PostgresServer, version: number): Promise<
   });
   await installSchema(server, version);
   const db = new FencedDatabase(server, "shop", await server.connect("shop", "dba"));
+  // createrole_self_grant makes the table owner a worker, which verify reports as a bypass.
+  await db.admin.query("revoke fenceline_worker from dba");
   await db.admin.query(`create table orders (id int); create table pay (id int) partition by list (id);
     create table pay_rest partition of pay default; grant insert on orders, pay to worker, web; grant fenceline_worker to worker;
     select fenceline.guard('pay', '${once}'), fenceline.guard('orders', '${resource}'), fenceline.configure('${once}', 'Once', 'OnGrant')`);
