@@ -84,7 +84,7 @@ test("the owner's pg_dump keeps working, and other backup roles are told what to
   await db.admin.query("create role backup login; grant select on items, orders, orders_id_seq to backup");
   const dump = (role: string) => runProgram("pg_dump", [server.url(role, db.name)]);
   const { stdout } = await db.guard("install", "--table", "orders");
-  expect(stdout).toMatch(/^note: .* pg_dump fails as backup;.* grant pg_read_all_data/);
+  expect(stdout).toMatch(/^-- .* pg_dump fails as backup;.* grant pg_read_all_data/);
   await db.admin.query("select fenceline.guard('items', 'shop/later'); grant pg_read_all_data to backup");
   for (const role of [db.name, "backup"]) expect(dump(role)).toContain("\nshop/later\t");
   await db.admin.query("revoke all on fenceline.mark from pg_database_owner");

@@ -66,13 +66,14 @@ export const plan = (flags: GuardFlags, { stdout }: CliDeps): void => {
   stdout.write(guardSql(guarded));
 };
 
+/** Printed as an SQL comment, because statements for an administrator may follow it. */
 const warnAboutBackups = async (database: Database, deps: CliDeps): Promise<void> => {
   if ((await readSchemaVersion(database)) > 0) return;
   const roles = (await database.run(backupRoles)).map(({ role }) => role);
   if (roles.length > 0)
     printLine(
       deps,
-      `note: after the installation, a full pg_dump fails as ${roles.join(", ")}; for a backup role that is not a worker, run: grant pg_read_all_data to <role>`,
+      `-- After the installation, a full pg_dump fails as ${roles.join(", ")}; for a backup role that is not a worker, run: grant pg_read_all_data to <role>`,
     );
 };
 
