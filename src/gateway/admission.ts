@@ -3,6 +3,7 @@ import type { FastifyRequest } from "fastify";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
+import { isAllowed } from "../runtime/http/destinations.ts";
 import { ProblemError } from "../runtime/http/server.ts";
 import { type GatewaySpec, type Profile, resolveProfile } from "./profiles.ts";
 import { invalid, readBaseUrl, readTarget, resourceIn, type Target } from "./request.ts";
@@ -45,12 +46,6 @@ export interface AdmittedRequest extends ResolvedUpstream {
 }
 
 const withoutSlash = (path: string): string => path.replace(/\/$/, "");
-
-const isAllowed = (upstream: URL, allowed: readonly string[]): boolean =>
-  allowed.some((text) => {
-    const { origin, pathname } = new URL(text);
-    return origin === upstream.origin && `${upstream.pathname}/`.startsWith(`${withoutSlash(pathname)}/`);
-  });
 
 export interface Admission {
   /** @throws ProblemError if the resource or its profile is unknown, or its upstream is not allowed. */

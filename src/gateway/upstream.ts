@@ -3,11 +3,12 @@
  * connects to exactly those addresses.
  */
 import { lookup } from "node:dns/promises";
-import { BlockList, isIP } from "node:net";
+import { isIP } from "node:net";
 import { Readable } from "node:stream";
 import { callbackify, promisify } from "node:util";
 import { Agent, buildConnector, type Dispatcher } from "undici";
 import { messageOf } from "../core/message.ts";
+import { isLinkLocal } from "../runtime/http/destinations.ts";
 import { skipInterimResponses } from "./interim.ts";
 
 export type UpstreamHeaders = Record<string, string | string[]>;
@@ -62,13 +63,6 @@ export interface UpstreamOptions {
 }
 
 const connectMs = 10_000;
-
-/** Link-local ranges host cloud metadata services, which expose credentials. */
-const linkLocal = new BlockList();
-linkLocal.addSubnet("169.254.0.0", 16);
-linkLocal.addSubnet("fe80::", 10, "ipv6");
-const isLinkLocal = (address: string): boolean =>
-  linkLocal.check(address, isIP(address) === 6 ? "ipv6" : "ipv4");
 
 const resolveName = async (name: string): Promise<string[]> =>
   (await lookup(name, { all: true })).map(({ address }) => address);
