@@ -57,8 +57,11 @@ const probeGuard = async (
       found: { ...found, message: `${found.message} (repair failed: ${installed.message})` },
       events: [],
     };
+  const after = await boundary.verify(signal);
+  // Installing cannot close every bypass, such as excess permissions.
+  if (after.outcome === "open" && after.message === found.message) return { found, events: [] };
   return {
-    found: await boundary.verify(signal),
+    found: after,
     events: [{ reason: "GuaranteeChanged", note: `a guard bypass was repaired: ${found.message}` }],
   };
 };
