@@ -9,7 +9,8 @@ export const allowedImports: Record<string, readonly string[]> = {
   kube: ["core", "api", "runtime"],
   postgres: ["core", "api", "runtime"],
   "token-store": ["core", "api", "runtime", "kube", "postgres"],
-  boundary: ["core", "api", "runtime", "kube", "postgres"],
+  s3: ["holder", "core", "api", "runtime"],
+  boundary: ["core", "api", "runtime", "kube", "postgres", "s3"],
   "task-store": ["core", "api", "runtime", "kube"],
   coordinator: ["core", "api", "runtime", "kube", "token-store", "boundary", "task-store"],
   controller: ["core", "api", "runtime", "kube", "token-store", "boundary", "task-store"],
@@ -19,8 +20,8 @@ export const allowedImports: Record<string, readonly string[]> = {
   agent: ["holder", "core", "api", "runtime"],
   ledger: ["core", "api", "runtime", "postgres"],
   gateway: ["ledger", "holder", "core", "api", "runtime"],
-  client: ["holder", "ledger", "core", "api", "runtime"],
-  cli: ["manifests", "holder", "kube", "postgres", "boundary", "ledger", "core", "api", "runtime"],
+  client: ["holder", "s3", "ledger", "core", "api", "runtime"],
+  cli: ["manifests", "holder", "s3", "kube", "postgres", "boundary", "ledger", "core", "api", "runtime"],
   server: [
     "core",
     "api",
@@ -60,7 +61,11 @@ export const allowedImports: Record<string, readonly string[]> = {
 const directories = Object.keys(allowedImports);
 
 /** Packages that only one directory may import. */
-const packageOwners: Record<string, string> = { "@kubernetes/client-node": "kube", pg: "postgres" };
+const packageOwners: Record<string, string> = {
+  "@kubernetes/client-node": "kube",
+  pg: "postgres",
+  "@aws-sdk": "s3",
+};
 
 const clockMessage = "Time and randomness come from src/runtime, passed in as arguments.";
 

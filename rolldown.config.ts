@@ -37,7 +37,9 @@ const readLicenseText = (directory: string): string | undefined => {
 
 const describePackage = (directory: string) => {
   const { name, version, license, author } = read(path.join(directory, "package.json")) as Manifest;
-  const text = readLicenseText(directory)?.trim();
+  // Some packages of the AWS SDK omit the license file that all of them share.
+  const shared = name.startsWith("@aws-sdk/") ? readLicenseText(path.join(directory, "../core")) : undefined;
+  const text = (readLicenseText(directory) ?? shared)?.trim();
   if (!license || !text) throw new Error(`cannot bundle ${name}: no license or license text in ${directory}`);
   return { name, version, license, text, author: typeof author === "object" ? author.name : author };
 };

@@ -136,6 +136,10 @@ tasks:
   # Run FencedTasks. `false` also removes the controller's permissions on Jobs.
   enabled: true
 
+s3:
+  # Object stores that FencedResources may use, as `https://host[:port][/bucket[/prefix]]`. Default: none.
+  allowedEndpoints: []
+
 certManager:
   # Get the serving certificate from cert-manager instead of the controller's own CA. Not tested against a
   # running cert-manager.

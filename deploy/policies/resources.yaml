@@ -32,6 +32,14 @@ spec:
       messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.postgresql.adminSecretRef.name + ', which spec.boundary.postgresql.adminSecretRef references: request get permission on that Secret'"
       message: referencing a Secret in spec.boundary.postgresql.adminSecretRef requires get permission on that Secret
       reason: Forbidden
+    - expression: "!object.?spec.?boundary.?s3.?secretRef.hasValue() || oldObject != null && has(oldObject.spec.boundary.s3) && object.spec.boundary.s3 == oldObject.spec.boundary.s3 || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.s3.secretRef.name).check('get').allowed()"
+      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.s3.secretRef.name + ', which spec.boundary.s3.secretRef references: request get permission on that Secret'"
+      message: referencing a Secret in spec.boundary.s3.secretRef requires get permission on that Secret
+      reason: Forbidden
+    - expression: "!object.?spec.?boundary.?s3.?workerSecretRef.hasValue() || oldObject != null && has(oldObject.spec.boundary.s3) && object.spec.boundary.s3 == oldObject.spec.boundary.s3 || authorizer.group('').resource('secrets').namespace(object.metadata.namespace).name(object.spec.boundary.s3.workerSecretRef.name).check('get').allowed()"
+      messageExpression: "request.userInfo.username + ' may not get the Secret ' + object.metadata.namespace + '/' + object.spec.boundary.s3.workerSecretRef.name + ', which spec.boundary.s3.workerSecretRef references: request get permission on that Secret'"
+      message: referencing a Secret in spec.boundary.s3.workerSecretRef requires get permission on that Secret
+      reason: Forbidden
     - expression: int(object.spec.tokens.floor) - variables.oldFloor <= 4294967296 || authorizer.group('fenceline.dev').resource('fencedresources').namespace(object.metadata.namespace).name(object.metadata.name).check('force').allowed()
       messageExpression: "'raising spec.tokens.floor to ' + object.spec.tokens.floor + ' skips more than 2^32 tokens: it needs the verb force on this FencedResource, which ' + request.userInfo.username + ' lacks'"
       message: raising spec.tokens.floor by more than 2^32 needs the verb force on this FencedResource

@@ -1,7 +1,9 @@
 /** The agent's API for the application, on 127.0.0.1. Lease state is evaluated for every request. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HoldView } from "../holder/lease.ts";
+import { relayS3 } from "../holder/s3-relay.ts";
 import type { Clock } from "../runtime/clock.ts";
+import type { HttpClient } from "../runtime/http/client.ts";
 import type { Moments } from "../runtime/moment.ts";
 import { type PlainServer, servePlain } from "../runtime/http/plain-server.ts";
 import { sendJson, sendProblem } from "./responses.ts";
@@ -13,6 +15,8 @@ import { taskRoutes } from "./task-routes.ts";
 interface LocalDeps {
   podHolds: PodHolds;
   task: PodTask | undefined;
+  /** The connection to the coordinator. */
+  http: HttpClient;
   clock: Clock;
   moments: Moments;
 }
@@ -117,7 +121,7 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
       return sendJson(response, 200, { holdings });
     }
     if (asked === "POST /v1/gate") return void gate(deps, response);
-    const [, name = "", verb = ""] = /^\/v1\/holdings\/([^/]+)(?:\/([a-z]+))?$/.exec(path) ?? [];
+    const [, name = "", verb = ""] = /^\/v1\/holdings\/([^/]+)(?:\/([a-z\d]+))?$/.exec(path) ?? [];
     const hold = holds.get(name);
     if (name !== "" && hold === undefined)
       return sendProblem(response, "unknown_resource", {
@@ -134,6 +138,7 @@ export const serveLocalApi = (port: number, deps: LocalDeps): Promise<PlainServe
         case "POST release":
           return void release(hold, response);
         default:
+          if (relayS3(deps.http, hold.resource, verb, request, response)) return;
       }
     const taskRoute = hold === undefined ? undefined : taskRoutes.get(`${method} ${verb}`);
     if (taskRoute !== undefined && task !== undefined) return void taskRoute(task, request, response);

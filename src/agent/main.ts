@@ -130,7 +130,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
   podHolds.start();
   followGrants?.();
   const [local, probes] = await Promise.all([
-    serveLocalApi(config.localPort, { podHolds, task, clock, moments }),
+    serveLocalApi(config.localPort, { podHolds, task, http, clock, moments }),
     serveProbes(config, podHolds, log),
   ]);
   log.info({ port: local.port, probePort: probes.port, wait: config.wait, onLoss: config.onLoss }, "serving");

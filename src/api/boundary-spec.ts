@@ -3,10 +3,11 @@ import { z } from "zod";
 import { gatewaySpec } from "./boundaries/gateway.ts";
 import { kubernetesAdvanceRule, kubernetesSpec } from "./boundaries/kubernetes.ts";
 import { connectionTokensRule, postgresqlSpec } from "./boundaries/postgresql.ts";
+import { s3AdvanceRule, s3Spec } from "./boundaries/s3.ts";
 import { rules } from "./crd.ts";
 
 /** The types that enforce tokens. The compiler requires a section below and an entry in the registry for each. */
-export const boundaryTypes = ["PostgreSQL", "Gateway", "Kubernetes"] as const;
+export const boundaryTypes = ["PostgreSQL", "Gateway", "Kubernetes", "S3"] as const;
 export type BoundaryType = (typeof boundaryTypes)[number];
 
 /**
@@ -17,6 +18,7 @@ export const boundarySections = {
   postgresql: postgresqlSpec.optional(),
   gateway: gatewaySpec.optional(),
   kubernetes: kubernetesSpec.optional(),
+  s3: s3Spec.optional(),
 } satisfies Record<Lowercase<BoundaryType>, z.ZodOptional>;
 
 export const boundarySpec = z
@@ -45,6 +47,7 @@ export const boundarySpec = z
       })),
       connectionTokensRule,
       kubernetesAdvanceRule,
+      s3AdvanceRule,
     ),
   });
 

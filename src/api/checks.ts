@@ -142,6 +142,16 @@ export const checks = {
     title: "every pod that holds a resource can run its application",
     reads: "FencedResources and injected pods",
   },
+  FL021: {
+    group: "Resources",
+    title: "every S3 resource has a prefix of its own",
+    reads: "FencedResources",
+  },
+  FL022: {
+    group: "Resources",
+    title: "every object store is reached over TLS",
+    reads: "FencedResources",
+  },
   FL023: {
     group: "Installation",
     title: "every guarded Kubernetes object is listed by its resource",

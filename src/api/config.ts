@@ -63,6 +63,7 @@ const managed = z
   })
   .describe("If unset, another tool, such as cert-manager, manages the Secret and the webhook's caBundle.");
 
+const endpointMessage = "give http(s)://host, with an optional port, bucket and prefix";
 const serverMessage = "give https://host:port of the coordinator's Service";
 
 const injection = z.strictObject({
@@ -128,6 +129,22 @@ export const controllerConfig = z.strictObject({
     .describe(
       "The central database, for resources with `tokens.store: PostgreSQL`: files with its URL and the certificates to trust, or a Secret in `namespace` with the URL under `key` and optionally `ca.crt`. Reloaded every minute.",
     ),
+  s3: z
+    .strictObject({
+      allowedEndpoints: z
+        .array(
+          z
+            .string()
+            .regex(/^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/, { error: endpointMessage })
+            .refine((text) => URL.canParse(text), { error: endpointMessage }),
+        )
+        .optional()
+        .describe(
+          "Object stores that FencedResources may use, as `https://host[:port][/bucket[/prefix]]`. Default: none.",
+        ),
+    })
+    .optional()
+    .describe("Settings of the S3 boundary."),
   injection: injection.optional().describe("If unset, the injection webhook is not served."),
   tasks: z.boolean().default(true).describe("If false, FencedTasks are ignored and no Jobs are created."),
   logLevel: z.enum(["debug", "info", "warn", "error"]).default("info"),

@@ -50,6 +50,7 @@ export const problems = {
     title: "The action does not apply to the task's current state.",
   },
   checkpoint_out_of_order: { status: 409, title: "A later checkpoint is already stored." },
+  version_conflict: { status: 409, title: "Another version was published first." },
   redirect_blocked: { status: 502, title: "The provider's response leads outside the upstream." },
   upstream_unavailable: { status: 503, title: "The service behind the gateway is unavailable." },
 } as const satisfies Record<string, { status: number; title: string }>;

@@ -25,6 +25,8 @@ export interface DriverDeps {
   /** Namespace of the controller's service account. */
   namespace: string;
   clock: Clock;
+  /** URL prefixes of the object stores that resources may use. Default: none. */
+  s3Endpoints?: readonly string[] | undefined;
   metrics: Pick<Metrics, "evictionsTotal">;
   /** The installation's own database, if one is configured. */
   database?: (Pick<Database, "run"> & { where(): Promise<string> }) | undefined;

@@ -6,11 +6,13 @@ import type { BoundaryDefinition, BoundaryDriver, DriverDeps, RunningDriver } fr
 import { gatewayDefinition } from "./gateway/definition.ts";
 import { kubernetesDefinition } from "./kubernetes/definition.ts";
 import { postgresDefinition } from "./postgres/definition.ts";
+import { s3Definition } from "./s3/definition.ts";
 
 const definitions: Record<BoundaryType, BoundaryDefinition> = {
   PostgreSQL: postgresDefinition,
   Gateway: gatewayDefinition,
   Kubernetes: kubernetesDefinition,
+  S3: s3Definition,
 };
 
 /** Returns undefined for `None` and for a type that this version does not support. */

@@ -65,7 +65,7 @@ const tokenSeconds = 3600;
  * Reads a flag's file early, so that an unreadable one is reported first. Returns undefined for a pipe, which can be
  * read only once and is left for its consumer.
  */
-const readFlagFile = (flag: string, path: string): string | undefined => {
+export const readFlagFile = (flag: string, path: string): string | undefined => {
   let text: string;
   try {
     if (statSync(path).isFIFO()) return undefined;

@@ -19,6 +19,7 @@ import type { GuardFlags } from "./commands/guard-flags.ts";
 import { declareAudit, policyOptions } from "./commands/guard-policy-flags.ts";
 import type { ReleaseFlags } from "./commands/release.ts";
 import type { DecisionFlags, TaskFlags } from "./commands/tasks.ts";
+import { addS3 } from "./s3-flags.ts";
 
 /** The result of a command. */
 export interface CliResult {
@@ -36,6 +37,7 @@ export const addCommands = (program: Command, deps: CliDeps, ended: CliResult): 
   addGuard(program, deps, ended);
   addObjects(program, deps);
   addEffects(program, deps);
+  addS3(program, deps, ended, coordinatorOptions);
   addTasks(program, deps);
   addTexts(program, deps);
 };

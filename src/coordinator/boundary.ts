@@ -32,7 +32,7 @@ export type BoundAcquisition = Acquisition & ResolvedBoundary;
  */
 export const resolveBoundary = async (
   deps: CoordinatorDeps,
-  { resource }: Acquisition,
+  { resource }: Pick<Acquisition, "resource">,
   view: LeaseView,
 ): Promise<ResolvedBoundary | Refusal> => {
   if (resource.key !== undefined) return resolveKeyBoundary(deps, resource);

@@ -65,7 +65,7 @@ const parseSpec = <T extends { spec: object }>(
 };
 
 /** The spec field required by each boundary type, mirroring the CRD's CEL rules. */
-const parts = { PostgreSQL: "postgresql", Gateway: "gateway" } as const;
+const parts = { PostgreSQL: "postgresql", Gateway: "gateway", S3: "s3" } as const;
 
 const checkBoundary = ({ boundary }: FencedResource["spec"], profiles: CustomProfiles): void => {
   for (const [type, part] of Object.entries(parts))

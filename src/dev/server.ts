@@ -233,6 +233,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
         managed: { names: ["127.0.0.1", "localhost", "::1"] },
       },
       ...(central !== undefined && { database: { secret: { name: central } } }),
+      s3: { allowedEndpoints: items.flatMap(({ spec }) => spec.boundary.s3?.endpoint ?? []) },
       logLevel: "error",
     }),
     {

@@ -7,6 +7,7 @@ import { customResourceDefinition, type JsonSchema } from "./definition.ts";
 import * as http from "../api/http.ts";
 import { conditionReasons, type EventReason, eventTypes } from "../api/names.ts";
 import { problemSchema, problems } from "../api/problem.ts";
+import * as s3 from "../api/s3-http.ts";
 import * as tasks from "../api/task-http.ts";
 
 /** The JSON Schema keywords that reference pages show. */
@@ -184,6 +185,26 @@ const calls: Call[] = [
     needs: "for each renewal, the identity that started the attempt",
     request: http.renewalsRequest,
     answer: http.renewalsResponse,
+  },
+  {
+    title: "Bucket of an S3 resource",
+    line: `GET ${base}/s3`,
+    needs: "the verb `acquire` or `get`",
+    answer: s3.s3Response,
+  },
+  {
+    title: "Publish an upload",
+    line: `POST ${base}/publish`,
+    needs: "the verb `acquire`",
+    request: s3.publishRequest,
+    answer: s3.publishResponse,
+  },
+  {
+    title: "Prune uploads",
+    line: `POST ${base}/prune`,
+    needs: "the verb `acquire` or `force`",
+    request: s3.pruneRequest,
+    answer: s3.pruneResponse,
   },
   {
     title: "Create or join a task",

@@ -3,6 +3,7 @@
  * and the table in the chart's README are generated from the descriptions here.
  */
 import { z } from "zod";
+import { controllerConfig } from "../api/config.ts";
 import { gatewayConfig } from "../api/gateway-config.ts";
 import { imageRepository } from "../api/injection.ts";
 
@@ -192,6 +193,7 @@ export const chartValues = z.strictObject({
         .describe("Run FencedTasks. `false` also removes the controller's permissions on Jobs."),
     })
     .optional(),
+  s3: controllerConfig.shape.s3.unwrap().optional(),
   certManager: z.strictObject({
     enabled: z
       .boolean()

@@ -38,7 +38,7 @@ export const outcomes = {
 const transferReasons = ["released", "superseded", "forced", "deleted"] as const;
 
 /** Boundaries that can reject a stale write. */
-const boundaries = ["PostgreSQL", "Gateway", "Kubernetes"] as const;
+const boundaries = ["PostgreSQL", "Gateway", "Kubernetes", "S3"] as const;
 
 const fast = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 const leaseSeconds = [0.5, 1, 2, 3, 5, 7.5, 10, 15, 20, 30, 60, 120, 300, 900, 3600];

@@ -16,6 +16,7 @@ import { makeLeaseCache } from "../coordinator/lease-cache.ts";
 import { makeAcquireRefusalEvents } from "../coordinator/rejection-events.ts";
 import { makeResourceReader, makeStateReader } from "../coordinator/resources.ts";
 import { addPodRoute } from "../coordinator/pod-http.ts";
+import { addS3Routes } from "../coordinator/s3-http.ts";
 import { addTaskRoutes, refuseTasks } from "../coordinator/task-http.ts";
 import { makeTaskResources } from "../coordinator/task-resource.ts";
 import { makePeerWaiters } from "../coordinator/peer-waiters.ts";
@@ -145,6 +146,7 @@ const makeParts = (
         namespace: config.namespace,
         database: stores.central,
         transport: local === undefined ? base.transport : undefined,
+        s3Endpoints: config.s3?.allowedEndpoints,
       },
       local?.drivers,
     ),
@@ -176,6 +178,7 @@ const makeParts = (
     stores,
     events,
     shared,
+    reading,
     controller,
     waiters,
     coordinator,
@@ -198,7 +201,7 @@ interface ReplicaContext {
 const addApi = (
   api: HttpsApp,
   base: Base,
-  { coordinator, state, events, tasks, taskResources, watches: { resources } }: Parts,
+  { coordinator, reading, state, events, tasks, taskResources, watches: { resources } }: Parts,
   stopping: AbortSignal,
 ): void => {
   const { config, client, clock, log, metrics } = base;
@@ -219,6 +222,7 @@ const addApi = (
     state,
   });
   addPodRoute(api, { auth, client });
+  addS3Routes(api, reading, auth);
   if (config.tasks)
     addTaskRoutes(api, {
       auth,

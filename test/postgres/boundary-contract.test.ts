@@ -43,8 +43,8 @@ const connect = async (resource: string, boundary: object) => {
   };
 };
 
-/** A new boundary type does not compile until it has a fixture. Kubernetes runs in test/cluster/objects. */
-const fixtures: Record<Exclude<BoundaryType, "Kubernetes">, () => Promise<DurableBoundaryFixture>> = {
+/** A new boundary type does not compile until it has a fixture. See also test/cluster/objects and test/s3. */
+const fixtures: Record<Exclude<BoundaryType, "Kubernetes" | "S3">, () => Promise<DurableBoundaryFixture>> = {
   async PostgreSQL() {
     const { resource, table } = await db.guarded();
     const postgresql = { secretRef: { name: "database" }, tables: [{ name: table.split(".")[1] }] };
@@ -75,6 +75,6 @@ const fixtures: Record<Exclude<BoundaryType, "Kubernetes">, () => Promise<Durabl
   },
 };
 
-describe.each(boundaryTypes.filter((type) => type !== "Kubernetes"))("%s", (type) => {
+describe.each(boundaryTypes.filter((type) => type !== "Kubernetes" && type !== "S3"))("%s", (type) => {
   durableBoundaryContract(fixtures[type]);
 });

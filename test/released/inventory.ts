@@ -84,7 +84,7 @@ const commands = async (words: readonly string[] = []): Promise<string[]> => {
     ([, flag]) => `${name} ${flag}`,
   );
   const [, below = ""] = stdout.split("\nCommands:\n");
-  const inner = [...below.matchAll(/^ {2}([a-z-]+)/gm)].map(([, word = ""]) => word);
+  const inner = [...below.matchAll(/^ {2}([a-z\d-]+)/gm)].map(([, word = ""]) => word);
   const deeper = inner.filter((word) => word !== "help").map((word) => commands([...words, word]));
   return [name, ...flags, ...(await Promise.all(deeper)).flat()];
 };
@@ -117,7 +117,7 @@ const metrics = async (): Promise<string[]> => {
 /** Names of annotations, labels and variables, wherever they are used. */
 const names = (): string[] =>
   globSync("src/**/*.ts", { cwd: root, exclude: ["**/*.test.ts"] }).flatMap((path) =>
-    [...text(path).matchAll(/fenceline\.dev\/[a-z-]+|\$\{group\}\/[a-z-]+|FENCELINE_[A-Z_]+/g)].map(
+    [...text(path).matchAll(/fenceline\.dev\/[a-z-]+|\$\{group\}\/[a-z-]+|FENCELINE_[A-Z\d_]+/g)].map(
       ([name]) => `name ${name.replace("${group}", "fenceline.dev")}`,
     ),
   );

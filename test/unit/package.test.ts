@@ -152,7 +152,7 @@ describe("the tarball", { timeout: 120_000 }, () => {
     );
     const code = chunks.join("");
     expect(code.includes("withHolding")).toBe(true);
-    expect(code.match(/\b(pino|fastify|createRequire)\b/)?.[0]).toBeUndefined();
+    expect(code.match(/\b(pino|fastify|createRequire|S3Client)\b/)?.[0]).toBeUndefined();
     expect(code.length).toBeLessThan(500_000);
   });
 

@@ -27,6 +27,9 @@ data:
     {{- if eq (toString (.Values.tasks).enabled) "false" }}
     tasks: false
     {{- end }}
+    {{- with (.Values.s3).allowedEndpoints }}
+    s3: { allowedEndpoints: {{ toJson . }} }
+    {{- end }}
     logLevel: {{ .Values.logLevel }}
     metricsPerResource: {{ .Values.metricsPerResource }}
     certificate:

@@ -24,6 +24,9 @@ export const secretRef = (description: string) =>
     })
     .describe(description);
 
+/** Like {@link secretRef}, for a Secret whose keys have fixed names. */
+export const wholeSecretRef = (description: string) => z.object({ name: secretName }).describe(description);
+
 /**
  * Lists the dotted paths of all {@link secretRef} fields in a schema. The admission policy is generated from this list,
  * so a new boundary type cannot skip the permission check.

@@ -53,6 +53,7 @@ import {
   checkWaiters,
 } from "./resources.ts";
 import { checkGuardedObjects, checkObjectWorker } from "./objects.ts";
+import { checkS3Prefixes, checkS3Transport } from "./s3.ts";
 import { checkTaskProgress } from "./tasks.ts";
 import {
   clusterPermissions,
@@ -231,6 +232,8 @@ const checkRunners: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promis
       await readPages(client, podKind, { namespace, labelSelector: `${injectLabel}=true` }),
     );
   },
+  FL021: async ({ resources }) => checkS3Prefixes(await resources()),
+  FL022: async ({ resources }) => checkS3Transport(await resources()),
   FL023: checkGuardedObjects,
   FL024: (cluster, { worker = "" }) => checkObjectWorker(cluster, worker),
 };

@@ -2,9 +2,16 @@
 import { gatewayUrl } from "../gateway-url.ts";
 import { tokenKubeconfig } from "../objects/exec-feature.ts";
 import type { Contribute, ExecContext, ExecFeature } from "./feature.ts";
+import { s3Relay } from "./s3-relay.ts";
 import { connectionTokens, tokenVariables } from "./tokens.ts";
 
-const features: readonly ExecFeature[] = [tokenVariables, connectionTokens, gatewayUrl, tokenKubeconfig];
+const features: readonly ExecFeature[] = [
+  tokenVariables,
+  connectionTokens,
+  gatewayUrl,
+  tokenKubeconfig,
+  s3Relay,
+];
 
 /** @throws CliError if a feature rejects its input. */
 export const prepareEnvironment = async (context: ExecContext): Promise<Contribute> => {

@@ -188,13 +188,14 @@ spec:
                   properties:
                     type:
                       default: None
-                      description: "System that enforces fencing tokens: PostgreSQL, Gateway, Kubernetes or None (default; the guarantee is then Advisory)."
+                      description: "System that enforces fencing tokens: PostgreSQL, Gateway, Kubernetes, S3 or None (default; the guarantee is then Advisory)."
                       type: string
                       enum:
                         - None
                         - PostgreSQL
                         - Gateway
                         - Kubernetes
+                        - S3
                     advance:
                       default: OnGrant
                       description: "When older tokens become stale: OnGrant (default), before the grant is returned; or OnFirstWrite, at the new holder's first write."
@@ -428,6 +429,63 @@ spec:
                       required:
                         - objects
                       description: Objects in this cluster. Required with type Kubernetes, and not allowed otherwise.
+                    s3:
+                      type: object
+                      properties:
+                        endpoint:
+                          type: string
+                          maxLength: 300
+                          pattern: ^https?:\/\/([-.a-zA-Z0-9]+|\[[:a-fA-F0-9]+\])(:[0-9]{1,5})?\/?$
+                          description: "URL of the object store, without bucket or path: up to 300 characters. Must be allowed by the installation."
+                        region:
+                          default: us-east-1
+                          description: "Region for request signing: 1 to 63 characters, default us-east-1."
+                          type: string
+                          pattern: ^[a-zA-Z0-9][-a-zA-Z0-9]{0,62}$
+                        addressing:
+                          default: Path
+                          description: "Where requests name the bucket: Path (default), or VirtualHosted for the host name."
+                          type: string
+                          enum:
+                            - Path
+                            - VirtualHosted
+                        bucket:
+                          type: string
+                          pattern: ^[a-z0-9][-.a-z0-9]{1,61}[a-z0-9]$
+                          description: "Name of an existing bucket with versioning enabled: 3 to 63 characters."
+                        prefix:
+                          type: string
+                          maxLength: 256
+                          pattern: ^[_a-zA-Z0-9][-._=a-zA-Z0-9]*(\/[_a-zA-Z0-9][-._=a-zA-Z0-9]*)*$
+                          description: "Key prefix that only this resource uses, such as reports/daily, without a leading or trailing slash: 1 to 256 characters."
+                        secretRef:
+                          type: object
+                          properties:
+                            name:
+                              type: string
+                              minLength: 1
+                              maxLength: 253
+                              description: "Name of the Secret, in the namespace of the FencedResource: 1 to 253 characters."
+                          required:
+                            - name
+                          description: "Secret with Fenceline's credentials: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN and ca.crt."
+                        workerSecretRef:
+                          type: object
+                          properties:
+                            name:
+                              type: string
+                              minLength: 1
+                              maxLength: 253
+                              description: "Name of the Secret, in the namespace of the FencedResource: 1 to 253 characters."
+                          required:
+                            - name
+                          description: "Secret with the workers' credentials, under the same keys. The probe uses it to check that workers cannot bypass the boundary. Default: none; the guarantee is then Advisory."
+                      required:
+                        - endpoint
+                        - bucket
+                        - prefix
+                        - secretRef
+                      description: A prefix in an S3-compatible bucket. Required with type S3, and not allowed otherwise.
                   description: The system that makes writes durable and checks their fencing tokens.
                   x-kubernetes-validations:
                     - rule: (self.type == 'PostgreSQL') == has(self.postgresql)
@@ -439,11 +497,17 @@ spec:
                     - rule: (self.type == 'Kubernetes') == has(self.kubernetes)
                       message: "must be set if and only if type is Kubernetes: set both or neither"
                       fieldPath: .kubernetes
+                    - rule: (self.type == 'S3') == has(self.s3)
+                      message: "must be set if and only if type is S3: set both or neither"
+                      fieldPath: .s3
                     - rule: "!has(self.postgresql) || !has(self.postgresql.connectionTokens) || !self.postgresql.connectionTokens || (self.postgresql.mode == 'Hold' && self.advance == 'OnGrant')"
                       message: "requires mode Hold and advance OnGrant: change those fields, or remove this one"
                       fieldPath: .postgresql.connectionTokens
                     - rule: self.type != 'Kubernetes' || self.advance == 'OnGrant'
                       message: must be OnGrant with type Kubernetes, because a write cannot raise the high-water mark
+                      fieldPath: .advance
+                    - rule: self.type != 'S3' || self.advance == 'OnGrant'
+                      message: must be OnGrant with type S3
                       fieldPath: .advance
                 keys:
                   type: object

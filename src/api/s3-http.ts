@@ -1,0 +1,59 @@
+/** Bodies of the `s3`, `publish` and `prune` routes, which serve resources with an S3 boundary. */
+import { z } from "zod";
+import { s3Spec } from "./boundaries/s3.ts";
+import { tokenCodec } from "./text.ts";
+
+const count = z.int().min(0);
+
+export const uploadName = z.string().regex(/^\w[-.=\w]{0,127}$/, {
+  error: "give the name of one directory under data/<token>/: up to 128 letters, digits and - . _ =",
+});
+
+export const s3Response = s3Spec.omit({ secretRef: true, workerSecretRef: true }).extend({
+  resource: z.string().describe("`namespace/name` of the resource."),
+  version: count.describe("Number of the current publication; 0 before the first."),
+});
+export type S3Response = z.infer<typeof s3Response>;
+
+export const publishRequest = z
+  .strictObject({
+    token: tokenCodec.describe("The fencing token under which the work was done."),
+    upload: uploadName.describe(
+      "Directory under `data/<token>/` to publish. Each is published at most once.",
+    ),
+    merge: z.boolean().optional().describe("Keep the published files that the upload does not replace."),
+    remove: z
+      .array(z.string().min(1))
+      .optional()
+      .describe("With `merge`: published files or directories to drop."),
+    files: count.optional().describe("Reject the upload unless it has exactly this many files."),
+    baseVersion: count
+      .optional()
+      .describe(
+        "Publish only as the successor of this version. Default: the version when the request arrives.",
+      ),
+  })
+  .refine(({ merge, remove = [] }) => merge === true || remove.length === 0, {
+    path: ["remove"],
+    error: "requires merge, because all published files are replaced otherwise",
+  });
+export type PublishRequest = z.infer<typeof publishRequest>;
+
+export const publishResponse = z.object({
+  version: count.describe("Number of this publication."),
+  files: count.describe("Number of files in it."),
+  bytes: count.describe("Their total size."),
+});
+
+export const pruneRequest = z.strictObject({
+  dryRun: z.boolean().optional().describe("Count without deleting."),
+  cursor: z.string().max(1024).optional().describe("The cursor of the previous response."),
+});
+export type PruneRequest = z.infer<typeof pruneRequest>;
+
+export const pruneResponse = z.object({
+  objects: count.describe("Object versions and incomplete multipart uploads that were removed."),
+  bytes: count.describe("Total size of the object versions."),
+  cursor: z.string().optional().describe("If present, repeat the request with it to continue."),
+});
+export type PruneResponse = z.infer<typeof pruneResponse>;

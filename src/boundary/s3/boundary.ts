@@ -1,0 +1,181 @@
+/**
+ * The S3 boundary. S3 cannot compare tokens, so Fenceline compares them and makes each change conditional on the ETag of
+ * the head that it read.
+ *
+ * | head | advance, publish, prune | install | reopen |
+ * | --- | --- | --- | --- |
+ * | missing | rejected as closed | creates it closed (S6) | fails |
+ * | closed | rejected as closed | no change | opens it at max(mark, token) |
+ * | open | compared with the mark | no change | no change |
+ */
+import type { Agent } from "node:http";
+import type { S3Spec } from "../../api/boundaries/s3.ts";
+import { type Problem, problem } from "../../api/problem.ts";
+import { BucketError, openBucket } from "../../s3/bucket.ts";
+import { headKey, type HeadObject, markOf, versionOf } from "../../s3/head.ts";
+import type { S3Credentials } from "../../s3/types.ts";
+import { type Advance, type Marks, unissued, type Verification } from "../port.ts";
+import {
+  type HeadChange,
+  type HeadDeps,
+  isPermanent,
+  isStoreFailure,
+  readHead,
+  updateHead,
+  within,
+} from "./head-store.ts";
+import { makeProbe } from "./probe.ts";
+import { prune } from "./prune.ts";
+import type { PublishingBoundary } from "./publications.ts";
+import { publish, requireOpen } from "./publish.ts";
+import { readRejections } from "./rejections.ts";
+
+export interface S3BoundaryDeps extends Omit<HeadDeps, "bucket"> {
+  spec: S3Spec;
+  agent: Agent;
+  credentials: S3Credentials;
+  workerCredentials: S3Credentials | undefined;
+}
+
+const timeouts = { headMs: 10_000, probeMs: 20_000, requestMs: 60_000 };
+
+const ok = { outcome: "ok" } as const;
+
+/** The newest version under the head's delete marker, or an empty head if there is none. */
+const recoverHead = async (deps: HeadDeps, signal: AbortSignal): Promise<HeadObject> => {
+  for await (const { versions } of deps.bucket.listVersions(headKey, signal)) {
+    const last = versions.find(({ key, isDeleteMarker }) => key === headKey && !isDeleteMarker);
+    const found = last && (await readHead(deps, signal, last.versionId));
+    if (found !== undefined) return found.head;
+  }
+  const { resource } = deps;
+  return {
+    format: 1,
+    resource,
+    issuer: null,
+    closing: null,
+    mark: "0",
+    holder: null,
+    revision: 0,
+    nonce: "",
+    commits: [],
+    files: [],
+  };
+};
+
+export const makeS3Boundary = ({
+  spec,
+  agent,
+  credentials,
+  workerCredentials,
+  ...rest
+}: S3BoundaryDeps): PublishingBoundary => {
+  const { secretRef, workerSecretRef: _, ...location } = spec;
+  const connect = (credentials: S3Credentials) =>
+    openBucket({ ...location, agent, credentials, maxAttempts: 1 });
+  const deps = { ...rest, bucket: connect(credentials) };
+  const { resource, issuer, clock, random } = deps;
+  const probe = makeProbe(deps, workerCredentials && connect(workerCredentials));
+  /** The closing ID last reported as `unissued`. A late reopen must not match a head that was created again since. */
+  let unissuedClosing: string | null | undefined;
+
+  const orUnknown = <T>(
+    ms: number,
+    signal: AbortSignal | undefined,
+    run: (signal: AbortSignal) => Promise<T>,
+  ) =>
+    within(clock, ms, signal, run).catch((error: unknown) => {
+      if (!isStoreFailure(error)) throw error;
+      return { outcome: "unknown", message: error.message } as const;
+    });
+
+  const orProblem = <T>(
+    code: "outcome_unknown" | "store_unavailable",
+    run: (signal: AbortSignal) => Promise<T>,
+  ) =>
+    within(clock, timeouts.requestMs, undefined, run).catch((error: unknown): Problem => {
+      if (!isStoreFailure(error)) throw error;
+      if (!(error instanceof BucketError)) return problem(code, error.message);
+      return isPermanent(error)
+        ? problem(code, `${error.message}: check the bucket and the permissions of Secret ${secretRef.name}`)
+        : problem(code, `${error.message}: repeat the request`, { retryAfterMs: 1000 });
+    });
+
+  const findMismatch = (head: HeadObject) =>
+    head.issuer === null || head.issuer === issuer
+      ? undefined
+      : ({ outcome: "issuer_mismatch", issuer: head.issuer } as const);
+
+  const changeMark = (signal: AbortSignal | undefined, decide: (head: HeadObject) => HeadChange<Advance>) =>
+    orUnknown(timeouts.headMs, signal, (signal) =>
+      updateHead<Advance>(deps, signal, (head) => {
+        if (head === undefined) return { result: { outcome: "closed", closing: "missing" } };
+        const mismatch = findMismatch(head);
+        return mismatch === undefined ? decide(head) : { result: mismatch };
+      }),
+    );
+
+  return {
+    advance: (token, holder, signal) =>
+      changeMark(signal, (head) => {
+        const mark = markOf(head);
+        if (head.closing !== null) return { result: { outcome: "closed", closing: head.closing } };
+        if (token > mark) return { result: ok, next: { ...head, mark: token.toString(), holder } };
+        return { result: token === mark && holder === head.holder ? ok : { outcome: "refused", mark } };
+      }),
+
+    reopen(token, holder, closing, signal) {
+      const expected = closing === unissued ? unissuedClosing : closing;
+      return changeMark(signal, (head) => {
+        if (head.closing === null && token <= markOf(head)) return { result: ok };
+        if (head.closing !== expected)
+          return {
+            result: { outcome: "unknown", message: "the head has changed since it was found closed" },
+          };
+        const raised = token > markOf(head) && { mark: token.toString(), holder: holder ?? null };
+        return { result: ok, next: { ...head, ...raised, issuer, closing: null } };
+      });
+    },
+
+    marks: (signal) =>
+      orUnknown(timeouts.headMs, signal, async (signal): Promise<Marks> => {
+        const { head } = (await readHead(deps, signal)) ?? {};
+        if (head === undefined) return { outcome: "missing" };
+        if (head.issuer === null) unissuedClosing = head.closing;
+        return (
+          findMismatch(head) ?? {
+            outcome: "ok",
+            granted: markOf(head),
+            refused: { stale: (await readRejections(deps.bucket, signal)).count, missing: 0n },
+            closing: head.issuer === null ? unissued : (head.closing ?? undefined),
+          }
+        );
+      }),
+
+    async install(signal) {
+      const created = await orUnknown(timeouts.headMs, signal, (signal) =>
+        updateHead(deps, signal, async (head) => ({
+          result: ok,
+          ...(head === undefined && {
+            next: { ...(await recoverHead(deps, signal)), closing: random.uuid() },
+          }),
+        })),
+      );
+      return created.outcome === "ok" ? ok : { outcome: "failed", message: created.message };
+    },
+
+    verify: (signal) =>
+      orUnknown(timeouts.probeMs, signal, async (signal): Promise<Verification> => {
+        const message = await probe(signal);
+        return message === undefined ? { outcome: "proven" } : { outcome: "open", message };
+      }),
+
+    locate: () =>
+      orProblem("store_unavailable", async (signal) => {
+        const head = requireOpen(deps, (await readHead(deps, signal))?.head);
+        return "code" in head ? head : { resource, ...location, version: versionOf(head) };
+      }),
+    publish: (request) => orProblem("outcome_unknown", (signal) => publish(deps, request, signal)),
+    prune: (request) => orProblem("store_unavailable", (signal) => prune(deps, request, signal)),
+  };
+};

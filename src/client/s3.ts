@@ -1,0 +1,154 @@
+/** `fenceline/s3`: publishes and fetches the files of a resource with an S3 boundary. It bundles the AWS SDK. */
+import { resourceText } from "../api/text.ts";
+import { systemClock as clock, systemRandom as random } from "../runtime/clock.ts";
+import { findDev } from "../runtime/dev-server.ts";
+import { makeHttpClient } from "../runtime/http/client.ts";
+import { findS3Relay } from "../runtime/s3-relay-url.ts";
+import { commitUpload, locate, pruneAll, type S3CallDeps } from "../s3/coordinator.ts";
+import { uploadPrefix } from "../s3/head.ts";
+import { buildRequest, fetchFrom, parseS3Url, uploadAndPublish } from "../s3/operations.ts";
+import {
+  type MergeOptions,
+  type PruneTotals,
+  type Publication,
+  PublicationError,
+  type S3Settings,
+  type TransferOptions,
+} from "../s3/types.ts";
+import type { Fence } from "./fence.ts";
+import type { ConnectOptions } from "./holding.ts";
+import { StaleToken } from "./refusal.ts";
+
+export type {
+  MergeOptions,
+  PruneTotals,
+  Publication,
+  S3Credentials,
+  S3Settings,
+  TransferProgress,
+} from "../s3/types.ts";
+export { PublicationError };
+
+/** Options of every function in this module. */
+export interface S3CallOptions {
+  /** Default: the enclosing `fenceline exec`, then the pod's agent, then the `fenceline dev` on this machine. */
+  coordinator?: ConnectOptions;
+  signal?: AbortSignal | undefined;
+}
+
+/** Options of the functions that transfer files. */
+export interface S3TransferOptions extends S3CallOptions, TransferOptions {
+  s3?: S3Settings;
+}
+
+const connectTo = (coordinator: ConnectOptions | undefined) => {
+  const { server, caFile, tokenFile } = coordinator ?? findDev() ?? {};
+  if (server && tokenFile) return makeHttpClient({ server, caFile, bearerFile: tokenFile, clock });
+  throw new TypeError(
+    "no coordinator: pass coordinator with server and tokenFile, or run under fenceline exec",
+  );
+};
+
+const withCoordinator = async <T>(
+  resource: string,
+  { coordinator, signal }: S3CallOptions,
+  run: (deps: S3CallDeps) => Promise<T>,
+): Promise<T> => {
+  if (!resourceText.safeParse(resource).success)
+    throw new TypeError(
+      `${JSON.stringify(resource)} is not a valid resource name: write namespace/name, in lower case`,
+    );
+  const via = (coordinator === undefined ? findS3Relay(resource) : undefined) ?? connectTo(coordinator);
+  try {
+    return await run({ via, resource, clock, random, signal });
+  } catch (error) {
+    if (error instanceof PublicationError && error.code === "stale_fencing_token")
+      throw new StaleToken(error.code, { resource }, "A higher token was granted: stop working.", error);
+    throw error;
+  } finally {
+    if (typeof via !== "string") via.close();
+  }
+};
+
+const untilLost = ({ lost }: Fence, options: S3CallOptions): S3CallOptions => ({
+  ...options,
+  signal: AbortSignal.any([lost, options.signal].filter((signal) => signal !== undefined)),
+});
+
+/**
+ * Uploads the files of `directory` and publishes them atomically.
+ *
+ * @throws `StaleToken` if a higher token was granted. Nothing was published.
+ * @throws `HoldLost`, or the reason of `signal`, if either is signaled before the upload is complete.
+ * @throws {@link PublicationError} for any other failure.
+ * @example
+ * ```ts
+ * await withHolding(client, "shop/reports", (holding) => publishDirectory(holding, "out", { coordinator }));
+ * ```
+ */
+export const publishDirectory = (
+  holding: Fence,
+  directory: string,
+  options: S3TransferOptions & MergeOptions = {},
+): Promise<Publication> =>
+  withCoordinator(holding.resource, untilLost(holding, options), (deps) =>
+    uploadAndPublish(deps, holding.token, directory, options),
+  );
+
+/**
+ * Returns where another S3 client must write the files of the upload `name`. `prefix` ends with a slash.
+ *
+ * @throws {@link PublicationError} if the name is invalid or the resource has no S3 boundary.
+ */
+export const locateUpload = (
+  holding: Fence,
+  name: string,
+  options: S3CallOptions = {},
+): Promise<{ endpoint: string; region: string; bucket: string; prefix: string }> =>
+  withCoordinator(holding.resource, options, async (deps) => {
+    const { token } = buildRequest(holding.token, name, {});
+    const { endpoint, region, bucket, prefix } = await locate(deps);
+    return { endpoint, region, bucket, prefix: `${prefix}/${uploadPrefix(token, name)}` };
+  });
+
+/**
+ * Publishes the objects under the prefix from {@link locateUpload}. Repeating the call returns the same version.
+ *
+ * @throws The errors of {@link publishDirectory}.
+ */
+export const publishUpload = (
+  holding: Fence,
+  name: string,
+  options: S3CallOptions & MergeOptions = {},
+): Promise<Publication> =>
+  withCoordinator(holding.resource, options, (deps) =>
+    commitUpload(deps, buildRequest(holding.token, name, options)),
+  );
+
+/**
+ * Downloads the current version, and then atomically points the symbolic link `<directory>/current` at it.
+ *
+ * @param source - `namespace/name`, or `s3://bucket/prefix`, which needs no coordinator.
+ * @throws {@link PublicationError}, or the reason of `signal`. `current` is then unchanged.
+ */
+export const fetchPublished = async (
+  source: string,
+  directory: string,
+  options: S3TransferOptions = {},
+): Promise<Publication> => {
+  const location = source.includes("://")
+    ? parseS3Url(source)
+    : await withCoordinator(source, options, locate);
+  return fetchFrom(location, directory, random, options);
+};
+
+/**
+ * Deletes the uploads of previous holders that the current version does not use. It needs no lease.
+ *
+ * @throws {@link PublicationError} if a batch fails. Pruning again is safe.
+ */
+export const pruneUploads = (
+  resource: string,
+  options: S3CallOptions & { dryRun?: boolean; onProgress?: (totals: PruneTotals) => void } = {},
+): Promise<PruneTotals> =>
+  withCoordinator(resource, options, (deps) => pruneAll(deps, options.dryRun, options.onProgress));

@@ -1,0 +1,96 @@
+/** Publishing and fetching, as the CLI and the client library both perform them. */
+import { type PublishRequest, publishRequest } from "../api/s3-http.ts";
+import { parse } from "../api/text.ts";
+import { messageOf } from "../core/message.ts";
+import type { Random } from "../runtime/clock.ts";
+import { type Bucket, openBucket } from "./bucket.ts";
+import { commitUpload, locate, type S3CallDeps } from "./coordinator.ts";
+import { fetchInto } from "./fetch.ts";
+import { uploadPrefix } from "./head.ts";
+import {
+  type MergeOptions,
+  type Publication,
+  PublicationError,
+  type S3Settings,
+  type TransferOptions,
+} from "./types.ts";
+import { listLocalFiles, uploadFiles } from "./upload.ts";
+
+type BucketLocation = S3Settings & { bucket: string; prefix: string };
+type BucketTransfer = TransferOptions & { s3?: S3Settings | undefined };
+
+/** @throws PublicationError if `url` is not `s3://bucket/prefix`. */
+export const parseS3Url = (url: string): BucketLocation => {
+  const [, bucket, prefix] = /^s3:\/\/([^/]+)\/([^/].*?)\/?$/.exec(url) ?? [];
+  if (bucket !== undefined && prefix !== undefined) return { bucket, prefix };
+  throw new PublicationError("invalid_request", `${url} is not a valid location: use s3://bucket/prefix`);
+};
+
+/** @throws PublicationError if an argument is invalid. */
+export const buildRequest = (
+  token: unknown,
+  upload: string,
+  { merge, remove }: MergeOptions,
+): PublishRequest => {
+  const parsed = parse(publishRequest, { token: String(token), upload, merge, remove });
+  if (parsed.ok) return parsed.value;
+  throw new PublicationError("invalid_request", `cannot publish: ${parsed.refusal.message}`);
+};
+
+const withBucket = async <T>(
+  location: BucketLocation,
+  { s3 = {}, signal }: BucketTransfer,
+  transfer: (bucket: Bucket) => Promise<T>,
+): Promise<T> => {
+  const {
+    endpoint = location.endpoint,
+    region = location.region,
+    addressing = location.addressing,
+    credentials,
+  } = s3;
+  if (endpoint !== undefined && !(/^https?:\/\//.test(endpoint) && URL.canParse(endpoint)))
+    throw new PublicationError(
+      "invalid_request",
+      `${endpoint} is not a valid endpoint: use https://host[:port]`,
+    );
+  const bucket = openBucket({ ...location, endpoint, region, addressing, credentials, maxAttempts: 4 });
+  try {
+    return await transfer(bucket);
+  } catch (error) {
+    signal?.throwIfAborted();
+    if (error instanceof PublicationError) throw error;
+    throw new PublicationError(
+      "transfer_failed",
+      `transfer from or to ${bucket.url("")} failed: ${messageOf(error)}`,
+      error,
+    );
+  } finally {
+    bucket.close();
+  }
+};
+
+/** Uploads a directory under a new name and publishes it. */
+export const uploadAndPublish = async (
+  deps: S3CallDeps,
+  token: unknown,
+  directory: string,
+  options: BucketTransfer & MergeOptions,
+): Promise<Publication> => {
+  const request = buildRequest(token, deps.random.uuid(), options);
+  const files = await listLocalFiles(directory);
+  if (files.length === 0 && !request.remove?.length)
+    throw new PublicationError("invalid_request", `cannot publish ${directory}: it contains no files`);
+  const transfer = { ...options, signal: deps.signal };
+  await withBucket(await locate(deps), transfer, (bucket) =>
+    uploadFiles(bucket, uploadPrefix(request.token, request.upload), files, transfer),
+  );
+  return commitUpload(deps, { ...request, files: files.length });
+};
+
+export const fetchFrom = (
+  location: BucketLocation,
+  directory: string,
+  random: Random,
+  options: BucketTransfer,
+): Promise<Publication> =>
+  withBucket(location, options, (bucket) => fetchInto(bucket, directory, random, options));

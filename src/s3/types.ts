@@ -1,0 +1,64 @@
+/** The public types of `fenceline/s3`. They must not refer to bundled libraries, whose types are not installed. */
+import { FencelineError } from "../core/error.ts";
+
+/** One published version. */
+export interface Publication {
+  /** Starts at 1 and increases with each publication. */
+  version: number;
+  files: number;
+  bytes: number;
+}
+
+/** How much of an upload or download is complete. */
+export interface TransferProgress {
+  files: number;
+  totalFiles: number;
+  bytes: number;
+  totalBytes: number;
+}
+
+/** Options of every upload and download. */
+export interface TransferOptions {
+  onProgress?: ((progress: TransferProgress) => void) | undefined;
+  signal?: AbortSignal | undefined;
+}
+
+/** How a publication relates to the previous one. */
+export interface MergeOptions {
+  /** Keep the published files that the upload does not replace. Default: replace all. */
+  merge?: boolean | undefined;
+  /** With `merge`: published files or directories to drop. */
+  remove?: string[] | undefined;
+}
+
+/** An access key for the object store. */
+export interface S3Credentials {
+  accessKeyId: string;
+  secretAccessKey: string;
+  sessionToken?: string;
+}
+
+/** Connection settings. They default to the resource's, then to the standard AWS configuration. */
+export interface S3Settings {
+  endpoint?: string | undefined;
+  region?: string | undefined;
+  addressing?: "Path" | "VirtualHosted" | undefined;
+  credentials?: S3Credentials | (() => Promise<S3Credentials>) | undefined;
+}
+
+/** What a prune removed. */
+export interface PruneTotals {
+  objects: number;
+  bytes: number;
+}
+
+/** Publishing, fetching or pruning failed. Only after `outcome_unknown` may the published version have changed. */
+export class PublicationError extends FencelineError {
+  override readonly name = "PublicationError";
+  /** An error code of the HTTP API, `unreachable`, `not_published`, `invalid_head` or `transfer_failed`. */
+  readonly code: string;
+  constructor(code: string, message: string, cause?: unknown) {
+    super(message, { cause });
+    this.code = code;
+  }
+}
