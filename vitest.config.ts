@@ -30,6 +30,13 @@ export default defineConfig({
         hookTimeout: 60_000,
       }),
       level("sdk", ["test/sdk/*.test.ts"], { testTimeout: 60_000, hookTimeout: 120_000 }),
+      level("s3", ["test/s3/*.test.ts"], {
+        globalSetup: ["test/harness/seaweedfs/global-setup.ts"],
+        env: { AWS_EC2_METADATA_DISABLED: "true" },
+        maxWorkers: 2,
+        testTimeout: 120_000,
+        hookTimeout: 120_000,
+      }),
       level("cluster", ["test/cluster/**/*.test.ts"], {
         globalSetup: ["test/harness/local-cluster/global-setup.ts"],
         // Long run only: harness and benchmark self-tests, the full alert suite (every run tests one alert), policies

@@ -26,6 +26,7 @@ import {
   strict,
   type VitestReport,
 } from "./harness/runner/report.ts";
+import { installSeaweed } from "./harness/seaweedfs/install.ts";
 
 const root = join(import.meta.dirname, "..");
 const bin = join(root, "node_modules/.bin");
@@ -49,6 +50,7 @@ const levels = [
   { name: "model", files: ["test/model/**/*.test.ts"], needs: "model" },
   { name: "postgres", files: ["test/postgres/**/*.test.ts"], needs: "postgres", packages: applications },
   { name: "sdk", files: ["test/sdk/*.test.ts"], needs: "sdk", packages: "test/sdk" },
+  { name: "s3", files: ["test/s3/*.test.ts"], needs: "s3" },
   { name: "cluster", files: ["test/cluster/**/*.test.ts"], needs: "cluster", packages: applications },
   { name: "e2e", files: ["test/e2e/**/*.test.ts"], needs: "e2e", packages: applications },
 ] as const;
@@ -208,6 +210,8 @@ const runLevel = async (
   const start = performance.now();
   if ("packages" in level && !(await install(level.packages, env)))
     return { ...emptyResult, failed: 1, note: `cannot install the packages of ${level.packages}` };
+  // The sandbox has no network. If this fails, so does the test that needs the server.
+  if (level.name === "e2e") await installSeaweed().catch((error: Error) => print(error.message));
   const folder = await mkdtemp(join(tmpdir(), "fenceline-test-"));
   try {
     const report = join(folder, "report.json");

@@ -69,6 +69,8 @@ export interface HttpProxyOptions {
   tls?: { ca?: string; cert?: string; key?: string; servername?: string };
   /** Defaults to HTTPS with a generated certificate for localhost and 127.0.0.1. */
   serve?: "http" | Pick<Certificate, "cert" | "key">;
+  /** Forwards the Host header unchanged, as signed requests require. */
+  keepHost?: boolean;
   /** Seed for `chance` and TCP jitter. Default 1. */
   seed?: number;
 }
@@ -176,7 +178,7 @@ export const startHttpProxy = async (options: HttpProxyOptions): Promise<HttpPro
       const outgoing = (secure ? https : http).request(target, {
         method: call.method,
         path: call.path,
-        headers: { ...endToEnd(call.headers), host: target.host },
+        headers: { ...endToEnd(call.headers), host: options.keepHost ? call.headers.host : target.host },
         agent: call.headers.authorization === undefined ? certificateAgent : bearerAgent,
         ...(reads && { signal: call.gone }),
       });

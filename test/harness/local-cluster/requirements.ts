@@ -7,7 +7,7 @@ import { exec } from "./exec.ts";
 import { chooseCluster } from "./which.ts";
 
 /** Selects prerequisites for a control plane (`api`), a sandboxed cluster with nodes (`nodes`), or a test level. */
-export type Purpose = "api" | "nodes" | "cluster" | "e2e" | "postgres" | "sdk" | "model";
+export type Purpose = "api" | "nodes" | "cluster" | "e2e" | "postgres" | "sdk" | "s3" | "model";
 
 /** A missing prerequisite. */
 export interface Missing {
@@ -52,6 +52,10 @@ const programs: Record<Purpose, readonly (readonly [program: string, use: string
       ],
     ],
     sdk: [["/usr/bin/pip3", "installs Python SDKs and applications", "python3-pip"]],
+    s3: [
+      ["setpriv", "stops the servers when their parent exits", "util-linux"],
+      ["flock", "lets one process install at a time", "util-linux"],
+    ],
     model: [
       ["spin", "checks the model of the protocol", "spin"],
       ["cc", "is needed to compile the Spin verifier", "gcc"],
@@ -102,6 +106,11 @@ const missingPrograms = (purpose: Purpose): Missing[] =>
     .map(([name, use, debianPackage]) => ({ name, reason: `${name} ${use}`, packages: [debianPackage] }));
 
 const fact = (name: string, reason: string): Missing => ({ name, reason, packages: [] });
+
+const missingMicromamba = (): Missing[] =>
+  isInstalled("micromamba")
+    ? []
+    : [fact("micromamba", "micromamba installs SeaweedFS from conda-forge: put it on the PATH")];
 
 const missingBuilder = async (): Promise<Missing[]> => {
   try {
@@ -157,12 +166,14 @@ export const missing = async (purpose: Purpose): Promise<Missing[]> => {
       ...missingPrograms("sdk"),
       ...(await missingBuilder()),
     ];
+  if (purpose === "s3") return [...missingPrograms("s3"), ...missingMicromamba()];
   const withNodes = purpose === "nodes" || purpose === "e2e";
   const builds = purpose !== "api" || chooseCluster(process.env).kind === "build";
   return [
     ...missingPrograms("api"),
     ...(builds ? await missingBuilder() : []),
     ...(withNodes ? [...missingPrograms("nodes"), ...(await missingPrivileges())] : []),
+    ...(purpose === "e2e" ? missingMicromamba() : []),
     // npm provides a PostgreSQL server but not its client programs.
     ...(purpose === "cluster" || purpose === "e2e"
       ? [...missingPrograms(purpose), ...missingPrograms("sdk"), ...missingClient()]

@@ -8,6 +8,7 @@ import { buildTools } from "../../harness/local-cluster/build.ts";
 import { childEnvironment } from "../../harness/local-cluster/config.ts";
 import { ExecError, exec } from "../../harness/local-cluster/exec.ts";
 import { type Fault, Faults } from "../../harness/local-cluster/faults.ts";
+import { boxAddress } from "../../harness/local-cluster/node.ts";
 import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
 import { buildImage } from "../../harness/local-cluster/image.ts";
 import { writePostgresImage } from "../../harness/local-cluster/images.ts";
@@ -15,6 +16,8 @@ import { serverPrograms } from "../../harness/postgres-servers/installed.ts";
 
 const chart = path.join(import.meta.dirname, "../../../charts/fenceline");
 export const release = "fenceline";
+/** An address inside the sandbox. It is always allowed, which saves the S3 test two rollouts. */
+export const objectStore = new URL(`http://${boxAddress}:8333`);
 
 /** Runs Helm against the test cluster, with all Helm state in the lab's directory. */
 export const helm = async (lab: NodesLab, args: readonly string[]): Promise<string> => {
@@ -59,10 +62,9 @@ export const upgrade = (lab: NodesLab, tag: string, values: object = {}): Promis
     "--wait",
     "--timeout",
     "120s",
-    ...Object.entries({ image: { tag }, ...values }).flatMap(([name, value]) => [
-      "--set-json",
-      `${name}=${JSON.stringify(value)}`,
-    ]),
+    ...Object.entries({ image: { tag }, s3: { allowedEndpoints: [objectStore.origin] }, ...values }).flatMap(
+      ([name, value]) => ["--set-json", `${name}=${JSON.stringify(value)}`],
+    ),
   ]);
 
 /** Installs the chart if necessary. All test files in a run share the installation. */

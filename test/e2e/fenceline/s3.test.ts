@@ -1,0 +1,95 @@
+/** Injected pods publish to SeaweedFS through their agents. */
+import { once } from "node:events";
+import { mkdtemp, readFile } from "node:fs/promises";
+import { connect, createServer } from "node:net";
+import path from "node:path";
+import { pipeline } from "node:stream";
+import { expect, onTestFinished, test } from "vitest";
+import { fetchPublished } from "../../../src/client/s3.ts";
+import { sharedNodes } from "../../harness/local-cluster/shared.ts";
+import {
+  bucket,
+  connectAs,
+  credentialsOf,
+  environmentOf,
+  startSeaweed,
+} from "../../harness/seaweedfs/server.ts";
+import { ensureInstalled, objectStore } from "../../support/e2e/installation.ts";
+
+const lab = sharedNodes();
+
+/** Publishes the upload `out` with the previous holder's token, then with its own. */
+const script = String.raw`
+  for token in 1 "$(cat $FENCELINE_DIR/reports/token)"; do
+    wget -qO- --post-data "{\"token\": \"$token\", \"upload\": \"out\"}" $FENCELINE_AGENT_URL/v1/holdings/reports/publish 2>&1
+  done
+`;
+
+test("s3.yaml publishes a directory, and the next pod publishes only under its own token", {
+  timeout: 420_000,
+}, async () => {
+  await using seaweed = await startSeaweed();
+  await ensureInstalled(lab);
+  // The server listens on loopback, which pods cannot reach.
+  const bridge = createServer((socket) => {
+    pipeline(socket, connect(Number(new URL(seaweed.endpoint).port), "127.0.0.1"), socket, () => {});
+  });
+  await once(bridge.listen(Number(objectStore.port), objectStore.hostname), "listening");
+  const namespace = await lab.namespace("reports");
+  const kubectl = (...args: string[]) => lab.kubectl([...args, "-n", namespace]);
+  onTestFinished(async () => {
+    // Other files expect doctor to find no unreachable boundary.
+    await kubectl("delete", "fr/reports", "--ignore-not-found");
+    bridge.close();
+  });
+  const readTotals = async () => {
+    const target = await mkdtemp(path.join(lab.folder, "fetched-"));
+    const s3 = { endpoint: seaweed.endpoint, region: "us-east-1", credentials: credentialsOf("worker") };
+    await fetchPublished(`s3://${bucket}/reports`, target, { s3 });
+    return readFile(path.join(target, "current/totals.csv"), "utf8");
+  };
+
+  for (const user of ["fenceline", "worker"] as const)
+    await lab.apply({
+      apiVersion: "v1",
+      kind: "Secret",
+      metadata: { name: `s3-${user}`, namespace },
+      stringData: environmentOf(user),
+    });
+  const example = await readFile(path.join(import.meta.dirname, "../../../deploy/examples/s3.yaml"), "utf8");
+  const input = example.replaceAll("shop", namespace).replace("https://s3.example.com", objectStore.origin);
+  await lab.kubectl(["apply", "-f", "-"], { input });
+  await kubectl("wait", "fr/reports", "--for=jsonpath={.status.guarantee}=Fenced", "--timeout=120s");
+  await kubectl("wait", "job/export", "--for=condition=Complete", "--timeout=120s");
+  expect(await readTotals()).toBe("orders,42\n");
+
+  const worker = connectAs(seaweed.endpoint, "worker");
+  for (const token of [1, 2])
+    await worker.putObject({
+      Bucket: bucket,
+      Key: `reports/data/${token}/out/totals.csv`,
+      Body: `token ${token}`,
+    });
+  await lab.apply({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: {
+      name: "next",
+      namespace,
+      labels: { "fenceline.dev/inject": "true" },
+      annotations: { "fenceline.dev/resources": "reports" },
+    },
+    spec: {
+      restartPolicy: "Never",
+      containers: [{ name: "main", image: "busybox:1", command: ["sh", "-c", script] }],
+    },
+  });
+  await kubectl("wait", "pod/next", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=120s");
+  expect(await kubectl("logs", "pod/next", "-c", "main")).toMatch(/409 Conflict\n\{"version":2,/);
+  expect(await readTotals()).toBe("token 2");
+
+  const patch = '{"spec":{"boundary":{"advance":"OnFirstWrite"}}}';
+  await expect(kubectl("patch", "fr/reports", "--type=merge", "-p", patch)).rejects.toThrow(
+    "must be OnGrant",
+  );
+});

@@ -1,0 +1,88 @@
+import { afterEach, expect, test } from "vitest";
+import { environmentOf } from "../harness/seaweedfs/server.ts";
+import { fenceline, killAllRuns, script } from "../unit/cli/fenceline.ts";
+import { cli } from "../unit/cli/in-process.ts";
+import { makeTree, readCurrent, resource, servers, startFenceline } from "./support.ts";
+
+afterEach(killAllRuns);
+
+const patiently = { timeout: 60_000 };
+
+test("publishes under exec, fetches without a cluster, rejects a stale token and prunes", async () => {
+  const { dev, url, spec } = await startFenceline();
+  const run = async (args: string[], env: Record<string, string> = dev.env) => {
+    const { ended, stdout, stderr } = fenceline(args, { ...environmentOf("worker"), ...env });
+    return { code: await ended, stdout: stdout(), stderr: stderr() };
+  };
+  // Without FENCELINE_DEV, the command can reach the coordinator only through exec.
+  const exec = ["exec", "--resource", resource, "--", "env", "-u", "FENCELINE_DEV", process.execPath];
+  expect(await run([...exec, script, "s3", "publish", await makeTree({ a: "A" })])).toEqual({
+    code: 0,
+    stdout: "published version 1 (1 file, 1 B) to shop/reports\n",
+    stderr: expect.stringContaining("uploaded 0 of 1 file, 0 B of 1 B"),
+  });
+  const program = `
+    import { publishDirectory } from ${JSON.stringify(new URL("../../src/client/s3.ts", import.meta.url))};
+    const { FENCELINE_RESOURCE: resource, FENCELINE_TOKEN: token } = process.env;
+    await publishDirectory({ resource, token }, process.argv[1]);
+    await publishDirectory({ resource: "shop/other", token }, process.argv[1]).catch(({ code }) => console.log(code));
+  `;
+  expect(
+    await run([...exec, "--input-type=module", "--eval", program, await makeTree({ b: "B" })]),
+  ).toMatchObject({ code: 0, stdout: "unknown_resource\n" });
+
+  const local = (...args: string[]) => cli(["s3", ...args], { env: dev.env });
+  const stale = ["--resource", resource, "--token", "1"];
+  expect((await local("upload-url", "late", ...stale)).stdout).toBe(`${url}/data/1/late/\n`);
+  expect(await local("publish", "--upload", "late", ...stale)).toMatchObject({
+    code: 5,
+    stderr: expect.stringContaining("token 1 is stale"),
+  });
+  expect((await local("prune", resource)).stdout).toBe("deleted 1 object (1 B)\n");
+
+  const target = await makeTree();
+  const store = { AWS_ENDPOINT_URL: spec.endpoint, AWS_REGION: "us-east-1" };
+  expect(await run(["s3", "fetch", url, target, "-q", "-o", "json"], store)).toEqual({
+    code: 0,
+    stdout: '{"version":2,"files":1,"bytes":1}\n',
+    stderr: "",
+  });
+  expect(await readCurrent(target)).toEqual({ b: "B" });
+});
+
+test("reports invalid arguments in one line", async () => {
+  const { dev } = await startFenceline();
+  const grant = `--resource ${resource} --token 1`;
+  for (const [line, message] of Object.entries({
+    publish: "either a directory or --upload",
+    "publish out": "--resource is required",
+    [`publish out --resource ${resource}`]: "--token is required",
+    [`publish out --resource ${resource} --token x`]: "token: give a decimal string",
+    [`publish --upload a/b ${grant}`]: "upload: give the name of one directory",
+    [`publish --upload a --remove b ${grant}`]: "remove: requires merge",
+    "fetch s3://bucket out": "use s3://bucket/prefix",
+    "prune reports": "use namespace/name",
+  })) {
+    const { code, stderr } = await cli(["s3", ...line.split(" ")], { env: dev.env });
+    expect({ code, last: stderr.trim().split("\n").at(-1) }).toEqual({
+      code: 2,
+      last: expect.stringContaining(message),
+    });
+  }
+});
+
+test("reports Fenced on SeaweedFS 4.18", async () => {
+  const { dev } = await startFenceline();
+  await expect
+    .poll(async () => (await cli(["get", resource], { env: dev.env })).stdout, patiently)
+    .toContain("Fenced");
+});
+
+test("denies Fenced on SeaweedFS 4.09, which accepts racing conditional writes", async () => {
+  const { dev } = await startFenceline({ endpoint: servers.racy });
+  const output = async (...args: string[]) =>
+    (await cli(args, { env: dev.env })).stdout.replaceAll(/\s+/g, " ");
+  await expect.poll(() => output("doctor"), patiently).toContain("accepted two racing conditional writes");
+  expect(await output("doctor")).not.toContain("guard verify");
+  expect(await output("get", resource)).toContain("Advisory");
+});
