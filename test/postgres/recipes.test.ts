@@ -28,7 +28,7 @@ beforeAll(async () => {
   server = await startServer(inject("postgres"));
   db = await fencedDatabase(server);
   await db.admin.query("create schema shop");
-  for (const name of ["row: table", "row: trigger", "log: table", "queue: table"])
+  for (const name of ["row: table", "log: table", "queue: table"])
     await db.admin.query(recipe(name));
   await db.admin.query(
     "grant usage on schema shop to worker; grant all on all tables in schema shop to worker",
@@ -50,7 +50,7 @@ const ascending = (a: number, b: number): number => a - b;
 
 let accounts = 0;
 
-describe("PerRow mode", () => {
+describe("a token column in each row", () => {
   const account = async (token?: number) => {
     accounts += 1;
     if (token !== undefined)
@@ -87,25 +87,6 @@ describe("PerRow mode", () => {
     expect((await run("row: first", [id, 20, 42])).count).toBe(1);
     expect((await run("row: first", [id, 30, 41])).count).toBe(0);
     expect(await balance(id)).toEqual([{ balance: 20, last_fencing_token: "42" }]);
-  });
-
-  test("the trigger distinguishes a stale write (FNC01) from a missing row", async () => {
-    const id = await account(42);
-    const plain =
-      "update shop.account_projection set balance = $1, last_fencing_token = $2 where account_id = $3";
-    const tried = (token: number | null, row: number) =>
-      stateOf(clients[0]?.query(plain, [1, token, row]) ?? Promise.resolve());
-    expect(await tried(41, id)).toBe("FNC01");
-    expect(await tried(42, id)).toBe("FNC01");
-    expect(await tried(43, 0)).toBe("00000");
-    expect(await tried(43, id)).toBe("00000");
-    expect(
-      await stateOf(
-        clients[0]?.query("update shop.account_projection set balance = 5 where account_id = $1", [id]) ??
-          Promise.resolve(),
-      ),
-    ).toBe("FNC01");
-    expect(await balance(id)).toEqual([{ balance: 1, last_fencing_token: "43" }]);
   });
 });
 

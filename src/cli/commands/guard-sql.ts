@@ -67,7 +67,7 @@ export const guardSql = (guard: PlannedGuard | undefined): string => {
       `${configure(resource, mode, advance).text};`,
       ...(policyFlags(guard).length > 0 ? [`${configurePolicy(resource, guard).text};`] : []),
       ...tables.flatMap((table, index) => [
-        printable(`-- ${index + 2}. ${tableText(table)} ${describeGuard(resource, guard)}`),
+        printable(`-- ${index + 2}. ${tableText(table)} ${describeGuard(resource, guard, table.keyColumn)}`),
         `${guardTable(table, resource).text};`,
       ]),
     );

@@ -48,6 +48,13 @@ test.each([
   expect(await boundary.verify()).toEqual({ outcome: "proven" });
 });
 
+test("distinguishes a stale token from a missing row", async () => {
+  const { under, grant } = await keyedTable(db, issuer);
+  await grant("4", 14);
+  expect(await run(under({ 4: 13 }, credit(4)))).toBe("FNC01");
+  expect(await run(under({ 4: 14 }, credit(4)))).toBe("00000");
+});
+
 test("checks direct writes to old and new partitions", async () => {
   const { under, expand, boundary } = await keyedTable(db, issuer, partitioned);
   await db.admin.query(
