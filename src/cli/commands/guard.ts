@@ -112,7 +112,8 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
       { ...settings, tables },
       options,
     );
-    for (const table of tables) printLine(deps, `${tableText(table)} ${describeGuard(resource, policy, table.keyColumn)}`);
+    for (const table of tables)
+      printLine(deps, `${tableText(table)} ${describeGuard(resource, policy, table.keyColumn)}`);
     printLine(
       deps,
       `${resource}: mode ${mode}, ${advance}${policy.connectionTokens ? ", connection tokens" : ""}${policy.enforcement === "Audit" ? ", audit mode" : ""}; next, run fenceline guard verify --resource ${resource}`,
