@@ -27,14 +27,21 @@ interface PgbenchSetup {
 
 /** CPU seconds of all finished sessions, which the kernel adds to the postmaster's child times. */
 const sessionCpuSeconds = (pid: number): number => {
-  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").replace(/^.*\) /, "").split(" ");
+  const fields = readFileSync(`/proc/${pid}/stat`, "utf8")
+    .replace(/^.*\) /, "")
+    .split(" ");
   const ticksPerSecond = 100;
   return (Number(fields[13]) + Number(fields[14])) / ticksPerSecond;
 };
 
-const processes = (pid: number): number => readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").trim().split(" ").length;
+const processes = (pid: number): number =>
+  readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").trim().split(" ").length;
 
-export const measureCost = async ({ db, folder, seconds, options }: PgbenchSetup, script: string, clients: number): Promise<Cost> => {
+export const measureCost = async (
+  { db, folder, seconds, options }: PgbenchSetup,
+  script: string,
+  clients: number,
+): Promise<Cost> => {
   const { pid, port } = db.server;
   const file = path.join(folder, "script.sql");
   writeFileSync(file, script);
@@ -47,7 +54,10 @@ export const measureCost = async ({ db, folder, seconds, options }: PgbenchSetup
   });
   await until("the sessions to end", 10_000, () => processes(pid) <= idle);
   const done = Number(/transactions actually processed: (\d+)/.exec(stdout)?.[1]);
-  return { time: clients / Number(/tps = ([\d.]+)/.exec(stdout)?.[1]), work: (sessionCpuSeconds(pid) - before) / done };
+  return {
+    time: clients / Number(/tps = ([\d.]+)/.exec(stdout)?.[1]),
+    work: (sessionCpuSeconds(pid) - before) / done,
+  };
 };
 
 /** Formats the ratios of paired runs as `median (min – max)`. */

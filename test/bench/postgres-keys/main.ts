@@ -67,14 +67,26 @@ const sides = (script: (name: string, enter: string) => string) => ({
 });
 const forms = {
   single: sides((name, enter) => update(name, `account = :account and n = :n and (select ${enter})`)),
-  transaction: sides((name, enter) => `begin;\nselect ${enter};\n${update(name, "account = :account and n = :n")}commit;\n`),
+  transaction: sides(
+    (name, enter) => `begin;\nselect ${enter};\n${update(name, "account = :account and n = :n")}commit;\n`,
+  ),
   rows: sides((name, enter) => update(name, `account = :account and (select ${enter})`)),
-  connection: { peer: update("peer", "account = 1 and n = :n"), guarded: update("carried", "account = 1 and n = :n") },
+  connection: {
+    peer: update("peer", "account = 1 and n = :n"),
+    guarded: update("carried", "account = 1 and n = :n"),
+  },
 };
 
-const setup = { db, folder: lab.folder, seconds: values.seconds, options: "-c app.token=1 -c fenceline.tokens=shop/carried:1:31" };
+const setup = {
+  db,
+  folder: lab.folder,
+  seconds: values.seconds,
+  options: "-c app.token=1 -c fenceline.tokens=shop/carried:1:31",
+};
 const lines: string[][] = [];
-for (const [name, scripts] of Object.entries(forms).filter(([form]) => values.only.split(",").includes(form))) {
+for (const [name, scripts] of Object.entries(forms).filter(([form]) =>
+  values.only.split(",").includes(form),
+)) {
   const costs = { peer: [] as Cost[], guarded: [] as Cost[] };
   for (let pair = 0; pair < Number(values.pairs); pair += 1) {
     await db.admin.query("vacuum peer, guarded, carried, fence, fenceline.key_mark");

@@ -8,16 +8,12 @@
  *
  *     node test/bench/postgres/main.ts [--pairs 9] [--seconds 1] [--durable] [--only FORM,…,advance]
  */
-import { execFile } from "node:child_process";
-import { chmodSync, readFileSync, writeFileSync } from "node:fs";
-import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs, promisify } from "node:util";
-import { until } from "../../harness/local-cluster/process.ts";
-import { makeLab, serverEnvironment } from "../../harness/postgres-servers/lab.ts";
-import { serverPrograms } from "../../harness/postgres-servers/installed.ts";
+import { parseArgs } from "node:util";
+import { makeLab } from "../../harness/postgres-servers/lab.ts";
 import { startServer } from "../../harness/postgres-servers/server.ts";
 import { fencedDatabase, issuerName } from "../../support/postgres/world.ts";
+import { type Cost, measureCost, ratios } from "../pgbench.ts";
 import { quantile, table } from "../support.ts";
 
 const { values } = parseArgs({
@@ -41,7 +37,6 @@ await using server = await startServer(lab, {
 });
 await using db = await fencedDatabase(server);
 
-const run = promisify(execFile);
 const resource = "shop/bench";
 const token = 42;
 
@@ -70,45 +65,8 @@ await db.admin.query(`
   create trigger check_token after insert or update or delete on peer execute function check_token('${resource}')`);
 for (const name of [resource, "shop/carried"]) await db.advance(name, token);
 
-/** CPU seconds of all finished sessions, which the kernel adds to the postmaster's child times. */
-const sessionCpuSeconds = (): number => {
-  const fields = readFileSync(`/proc/${server.pid}/stat`, "utf8")
-    .replace(/^.*\) /, "")
-    .split(" ");
-  const ticksPerSecond = 100;
-  return (Number(fields[13]) + Number(fields[14])) / ticksPerSecond;
-};
-
-const processes = (): number =>
-  readFileSync(`/proc/${server.pid}/task/${server.pid}/children`, "utf8").trim().split(" ").length;
-
-interface Cost {
-  /** Client latency per transaction, in seconds. */
-  time: number;
-  /** Server CPU seconds per transaction. */
-  work: number;
-}
-
-const measureCost = async (name: string, script: string, clients: number): Promise<Cost> => {
-  const file = path.join(lab.folder, `${name}.sql`);
-  writeFileSync(file, script);
-  chmodSync(file, 0o644);
-  const args = ["-n", "-M", "prepared", "-h", "127.0.0.1", "-p", String(server.port), "-U", "worker"];
-  const load = ["-c", String(clients), "-j", "1", "-T", values.seconds, "-f", file, db.name];
-  const [idle, before] = [processes(), sessionCpuSeconds()];
-  const { stdout } = await run(path.join(serverPrograms(), "pgbench"), [...args, ...load], {
-    env: {
-      ...serverEnvironment(),
-      PGOPTIONS: `-c app.token=${token} -c fenceline.tokens=shop/carried:${token}`,
-    },
-  });
-  await until("the sessions to end", 10_000, () => processes() === idle);
-  const done = Number(/transactions actually processed: (\d+)/.exec(stdout)?.[1]);
-  return {
-    time: clients / Number(/tps = ([\d.]+)/.exec(stdout)?.[1]),
-    work: (sessionCpuSeconds() - before) / done,
-  };
-};
+const options = `-c app.token=${token} -c fenceline.tokens=shop/carried:${token}`;
+const setup = { db, folder: lab.folder, seconds: values.seconds, options };
 
 const enter = `fenceline.enter('${resource}', ${token})`;
 const setToken = `set_config('app.token', '${token}', true) is not null`;
@@ -170,14 +128,8 @@ const forms = [
   },
 ];
 
-const ratios = (guarded: readonly number[], plain: readonly number[]): string => {
-  const all = guarded.map((value, pair) => value / (plain[pair] ?? Number.NaN));
-  const show = (part: number) => quantile(all, part).toFixed(2);
-  return `${show(0.5)} (${show(0)} – ${show(1)})`;
-};
-
 const measurePairs = async (form: (typeof forms)[number]): Promise<string[][]> => {
-  const { name, title, clients, plain, guarded } = form;
+  const { title, clients, plain, guarded } = form;
   const lines: string[][] = [];
   for (const count of clients) {
     const costs = { plain: [] as Cost[], guarded: [] as Cost[] };
@@ -185,7 +137,7 @@ const measurePairs = async (form: (typeof forms)[number]): Promise<string[][]> =
       for (const table of [...tables, "fence", "fenceline.mark"]) await db.admin.query(`vacuum ${table}`);
       const sides = pair % 2 === 0 ? (["plain", "guarded"] as const) : (["guarded", "plain"] as const);
       for (const side of sides)
-        costs[side].push(await measureCost(`${name}-${side}`, side === "plain" ? plain : guarded, count));
+        costs[side].push(await measureCost(setup, side === "plain" ? plain : guarded, count));
     }
     const each = (side: keyof typeof costs, of: keyof Cost) => costs[side].map((cost) => cost[of]);
     const micros = (side: keyof typeof costs, of: keyof Cost) =>
