@@ -23,7 +23,7 @@ boss.on("error", (error) => console.error(error.message));
 await boss.start();
 
 if (command === "send") {
-  await boss.createQueue("deposits", { expireInSeconds: 5, retryLimit: 1000 });
+  await boss.createQueue("deposits", { expireInSeconds: 60, retryLimit: 1000 });
   await boss.insert(
     "deposits",
     JSON.parse(argument).map((data) => ({ data })),
@@ -67,8 +67,8 @@ const deposit = async ({ id, data: { amount } }, { key, token }) => {
   reach("kill after commit");
 };
 
-const options = { localConcurrency: 2, batchSize: 4, pollingIntervalSeconds: 0.5 };
-await boss.work("deposits", argument === undefined ? { ...options, batchSize: 16 } : options, (jobs) =>
+const options = { localConcurrency: 2, batchSize: 4, pollingIntervalSeconds: 0.5, burstWhenBatchFull: true };
+await boss.work("deposits", options, (jobs) =>
   Promise.all(
     jobs.map((job) =>
       withHolding(client, resource, (holding) => deposit(job, holding), { key: String(job.data.account) }),

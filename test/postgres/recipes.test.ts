@@ -28,8 +28,7 @@ beforeAll(async () => {
   server = await startServer(inject("postgres"));
   db = await fencedDatabase(server);
   await db.admin.query("create schema shop");
-  for (const name of ["row: table", "log: table", "queue: table"])
-    await db.admin.query(recipe(name));
+  for (const name of ["row: table", "log: table", "queue: table"]) await db.admin.query(recipe(name));
   await db.admin.query(
     "grant usage on schema shop to worker; grant all on all tables in schema shop to worker",
   );

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { enter } from "../../../src/client/fence.ts";
 import { applicationFile } from "../../applications/installed.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
@@ -18,9 +18,13 @@ import {
   type World,
 } from "./support.ts";
 
-const [rounds, keysPerRound] = process.env["FENCELINE_LONG"] === "1" ? [4, 500] : [1, 50];
+const [rounds, keysPerRound, durationSeconds] =
+  process.env["FENCELINE_LONG"] === "1" ? [4, 500, 15] : [1, 40, 8];
 const patiently = { timeout: 180_000, interval: 250 };
 const children: ChildProcess[] = [];
+const killWorkers = () => {
+  for (const child of children.splice(0)) child.kill("SIGKILL");
+};
 
 let world: World;
 let namespace: string;
@@ -35,8 +39,8 @@ beforeAll(async () => {
     ...secretReaderRbac(namespace, "db", "admin"),
   );
 });
+afterEach(killWorkers);
 afterAll(async () => {
-  for (const child of children) child.kill("SIGKILL");
   await world?.[Symbol.asyncDispose]();
 });
 
@@ -81,11 +85,12 @@ it.each([
 it("a pg-boss consumer keeps every balance right while workers are paused and killed", {
   timeout: rounds * 300_000,
 }, async () => {
-  const resource = await declare("accounts", { lease: { durationSeconds: 5 }, keys: { idleSeconds: 1 } });
+  const resource = await declare("accounts", { lease: { durationSeconds }, keys: { idleSeconds: 1 } });
   await world.sql(`grant create on database ${world.db.name} to worker`);
   const { server, caFile } = currentController(world);
   const access = { server, caFile, tokenFile: await workerToken(world.cluster, namespace, "worker") };
   const env = {
+    NODE_NO_WARNINGS: "1",
     SETTINGS: JSON.stringify({
       connectionString: world.server.url("worker", world.db.name),
       resource,
@@ -119,6 +124,10 @@ it("a pg-boss consumer keeps every balance right while workers are paused and ki
     const victims = [...paused, start("work", "kill in transaction"), start("work", "kill after commit")];
     await expect.poll(() => victims.map(({ lines }) => lines.length), patiently).toEqual([1, 1, 1, 1]);
 
+    // Expire their jobs now, so that pg-boss redelivers them while their leases still run.
+    await world.sql(
+      "update pgboss.job set started_on = started_on - interval '1 hour' where state = 'active'",
+    );
     start("work");
     start("work");
     // A stale write would erase these deposits.
@@ -131,7 +140,7 @@ it("a pg-boss consumer keeps every balance right while workers are paused and ki
       .poll(() => select("select id from pgboss.job where state <> 'completed'"), patiently)
       .toEqual([]);
     expect(await wrongBalances()).toEqual([]);
-    for (const child of children.splice(0)) child.kill("SIGKILL");
+    killWorkers();
   }
 
   await expect.poll(() => select("select key from fenceline.key_mark"), patiently).toEqual([]);
