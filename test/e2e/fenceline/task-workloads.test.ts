@@ -38,7 +38,7 @@ const applyTask = async (name: string, pod: object, spec: object = {}) => {
       apiVersion,
       kind: "FencedResource",
       metadata,
-      spec: { lease: { durationSeconds: 30, renewIntervalSeconds: 2 } },
+      spec: { lease: { durationSeconds: 30, renewIntervalSeconds: 2 }, ...("key" in spec && { keys: {} }) },
     },
     {
       apiVersion,
@@ -77,6 +77,11 @@ describe.concurrent("a task", { timeout: 300_000 }, () => {
     );
     expect(await fenceline("doctor")).toMatch(/task \S+\/image: pod .*ErrImageNeverPull/);
     await expect.poll(read, slowly).toEqual(["Succeeded", "Moved ErrImageNeverPull", "Succeeded Completed"]);
+  });
+
+  test("with a key runs its Job under that key", async ({ expect }) => {
+    const read = await applyTask("keyed", { containers: [shell("app", "true")] }, { key: "Tenant $(7) é" });
+    await expect.poll(read, slowly).toEqual(["Succeeded", "Succeeded Completed"]);
   });
 
   test("from the guide completes", async ({ expect }) => {
