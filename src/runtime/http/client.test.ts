@@ -85,6 +85,14 @@ describe("the JSON client", () => {
     expect(sockets.size).toBe(1);
   });
 
+  it("reuses the connections of one burst for the next", async () => {
+    const { port, sockets } = await serve((_request, response) => response.writeHead(204).end());
+    const client = clientOf(port);
+    for (let burst = 0; burst < 2; burst += 1)
+      await Promise.all(Array.from({ length: 24 }, () => client.send({ ...get, timeoutMs: 15_000 })));
+    expect(sockets.size).toBe(24);
+  });
+
   it("replaces idle connections on request", async () => {
     const { port, sockets } = await serve((_request, response) => response.writeHead(204).end());
     const client = clientOf(port);

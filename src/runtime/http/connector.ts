@@ -93,7 +93,8 @@ export const makeConnector = (
       // No limit on active sockets: a renewal must not queue behind long polls for other resources.
       pool: new Agent({
         keepAlive: true,
-        maxFreeSockets: 8,
+        // A holder of many keys renews in bursts, and each connection beyond this limit costs a TLS handshake.
+        maxFreeSockets: 128,
         timeout: idleMs,
         minVersion: "TLSv1.2",
         ca: ca || systemCaCertificates(),
