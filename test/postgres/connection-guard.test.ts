@@ -25,6 +25,15 @@ test.for([
   expect(await write()).toBe("FNC01");
 });
 
+test("saves a checkpoint with the connection's token before any write", async () => {
+  const { resource } = await guarded();
+  const worker = await connect(`${resource}:42`);
+  const save = () => stateOf(worker.query("select fenceline.save_checkpoint($1, '1')", [resource]));
+  expect(await save()).toBe("00000");
+  await db.advance(resource, 43);
+  expect(await save()).toBe("FNC01");
+});
+
 test("checks COPY", async () => {
   const { table, resource } = await guarded();
   const copy = (token: number) => {

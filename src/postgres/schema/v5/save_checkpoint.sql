@@ -1,5 +1,5 @@
--- Saves progress atomically with the transaction's rows. It is checked like a write to a guarded table, so `enter` must
--- be called first. `read_checkpoint` waits for the lock taken here.
+-- Saves progress atomically with the transaction's rows. It is checked like a write to a guarded table, so it needs
+-- `enter` or a connection token. `read_checkpoint` waits for the lock taken here.
 
 create or replace function fenceline.save_checkpoint(resource text, value jsonb, name text default 'main') returns boolean
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$
@@ -17,6 +17,9 @@ begin
   if $1 like '%/%/%' then
     granted := fenceline.require_key($1, null);
   else
+    if fenceline.startup_tokens() <> '' then
+      perform fenceline.enter_connection($1);
+    end if;
     perform fenceline.judge_slowly($1);
     granted := (select k.granted from fenceline.mark k where k.resource = $1);
   end if;
