@@ -91,6 +91,16 @@ test("the owner's pg_dump keeps working, and other backup roles are told what to
   expect((await db.guard("verify")).stdout).toContain(`pg_dump fails for the database owner ${db.name}`);
 });
 
+test("install opens no bypass for a worker that is a member of the database owner", async () => {
+  const db = await applicationDatabase(server, tables);
+  await db.fence("orders");
+  await db.admin.query(
+    `revoke all on all tables in schema fenceline from pg_database_owner; grant ${db.name} to ${db.jobRole}`,
+  );
+  await db.guard("install");
+  expect(await stateOf(db.job.query("select secret from fenceline.mark"))).toBe("42501");
+});
+
 test("verify runs no trigger or policy of the application, and still detects a disabled guard", async () => {
   const db = await applicationDatabase(
     server,

@@ -224,7 +224,7 @@ select 'ddl', 'the owners of guarded tables can temporarily disable the guard or
       and r.rolsuper and encode(sha256(convert_to(p.prosrc, 'UTF8')), 'hex') = any (string_to_array(:'ddl_guards', ' '))) < 3
 union all
 select 'backup', format('pg_dump fails for the database owner %s, which cannot read the schema fenceline', d.datdba::regrole), 'warning',
-  case when d.datdba in (select g.oid from granted g) then '-- run pg_dump as a separate role that has pg_read_all_data'
+  case when d.datdba in (select g.oid from granted g union select a.role from acts a) then '-- run pg_dump as a separate role that has pg_read_all_data'
     else '-- run fenceline guard install' end
   from pg_database d where d.datname = current_database() and exists (select from pg_class c
     where c.relnamespace = 'fenceline'::regnamespace and c.relkind in ('r', 'S') and not has_table_privilege(d.datdba, c.oid, 'SELECT'))
