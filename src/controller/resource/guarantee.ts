@@ -37,7 +37,7 @@ const unproven: Proof = { guarantee: "Advisory", open: undefined, events: [] };
 
 /** Probes the guard, and repairs it if the controller manages it. */
 const probeGuard = async (
-  { deps, memory, signal }: ReconcileContext,
+  { deps, object, memory, signal }: ReconcileContext,
   { boundary }: ReadyBoundary,
 ): Promise<{
   found: Awaited<ReturnType<typeof boundary.verify>>;
@@ -48,9 +48,10 @@ const probeGuard = async (
     return { found, events: [] };
   const now = deps.clock.mono();
   const { repaired: last } = memory.proof;
-  if (last?.message === found.message && elapsed(last.at, now) < repairIntervalMs)
-    return { found, events: [] };
-  memory.proof.repaired = { message: found.message, at: now };
+  // A changed spec applies immediately, such as a second return to audit mode.
+  const cause = `${object.metadata.generation}/${found.message}`;
+  if (last?.cause === cause && elapsed(last.at, now) < repairIntervalMs) return { found, events: [] };
+  memory.proof.repaired = { cause, at: now };
   const installed = await boundary.install(signal);
   if (installed.outcome === "failed")
     return {

@@ -76,7 +76,7 @@ export interface Memory {
         }
       | undefined;
     /** When the guard was last repaired, and why. */
-    repaired: { message: string; at: MonoTime } | undefined;
+    repaired: { cause: string; at: MonoTime } | undefined;
     /** When `verifiedTime` was last updated. */
     shownAt: MonoTime | undefined;
   };
