@@ -1,4 +1,4 @@
-/** The rollout from no guard through Audit to Enforce, with the whole controller and under pgbench load. */
+/** Rollouts with the whole controller: from no guard through Audit to Enforce under pgbench load, and to keys. */
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import path from "node:path";
@@ -63,12 +63,13 @@ const startController = async (name: string) => {
   const metadata = { namespace: "shop", name };
   return {
     client,
-    apply: (postgresql: object) =>
+    apply: (postgresql: object, spec: object = {}) =>
       resources.apply({
         kind: "FencedResource",
         metadata,
-        spec: { boundary: { type: "PostgreSQL", postgresql } },
+        spec: { ...spec, boundary: { type: "PostgreSQL", postgresql } },
       }),
+    remove: () => kube.remove(fencedResourceKind, metadata, {}),
     status: async () => {
       const found = await kube.get(fencedResourceKind, metadata);
       return found.outcome === "found" ? found.object.status : undefined;
@@ -165,3 +166,37 @@ test.for(["managed", "manual"])(
     expect(await stateOf((await db.as("worker")).query(`insert into ${name} values ('late')`))).toBe("FNC02");
   },
 );
+
+test("a managed guard follows every change of enforcement", { timeout: 240_000 }, async () => {
+  await db.admin.query("create table toggled (id int); grant insert on toggled to worker");
+  await using controller = await startController("toggled");
+  const worker = await db.as("worker");
+  for (const enforcement of ["Enforce", "Audit", "Enforce", "Audit"]) {
+    await controller.apply({
+      secretRef: { name: "issuer" },
+      manage: true,
+      adminSecretRef: { name: "postgres" },
+      tables: [{ name: "toggled" }],
+      enforcement,
+    });
+    await expect
+      .poll(() => stateOf(worker.query("insert into toggled values (1)")), eventually)
+      .toBe(enforcement === "Audit" ? "00000" : "FNC02");
+  }
+});
+
+test("recreating a resource with keys fences its last holder", { timeout: 240_000 }, async () => {
+  await db.admin.query("create table split (id int)");
+  await using controller = await startController("split");
+  const managed = { secretRef: { name: "issuer" }, manage: true, adminSecretRef: { name: "postgres" } };
+  const fenced = () => expect.poll(controller.status, eventually).toMatchObject({ guarantee: "Fenced" });
+  await controller.apply({ ...managed, tables: [{ name: "split" }] });
+  await fenced();
+  const holding = await acquire(controller.client, "shop/split", { waitMs: eventually.timeout });
+  await holding.release();
+  await controller.remove();
+  await controller.apply({ ...managed, tables: [{ name: "split", keyColumn: "id" }] }, { keys: {} });
+  await fenced();
+  const worker = await db.as("worker");
+  expect(await stateOf(worker.query(`select fenceline.enter('shop/split', ${holding.token})`))).toBe("FNC01");
+});

@@ -4,7 +4,7 @@
  */
 import { requireKeyMarks, type UsableBoundary } from "../../boundary/access.ts";
 import type { Advance, KeyAdvance, KeyMarks } from "../../boundary/port.ts";
-import { keyedBinding, unboundKeys, withRangeFloor } from "../../core/keyed-lease.ts";
+import { keyedBinding, requiredFormat, unboundKeys, withRangeFloor } from "../../core/keyed-lease.ts";
 import { drained, forced, grantedToken, type LeaseChange } from "../../core/lease.ts";
 import { higher, noToken, type Token } from "../../core/token.ts";
 import { type FencedLease, keyOf, lockId } from "../../kube/leases.ts";
@@ -77,6 +77,19 @@ const copyMarks = async (context: ReconcileContext, marks: KeyMarks, floor: Toke
   );
 };
 
+/** No grant of a key raises the mark of a single lock, so its last holder would remain valid after keys were added. */
+const fenceSingleLock = async (
+  context: ReconcileContext,
+  access: UsableBoundary,
+  { view }: FencedLease,
+  mark: Token,
+): Promise<void> => {
+  const last = higher(mark, grantedToken(view));
+  const hadKeys = requiredFormat(view.boundary) > 1;
+  if (access.kind !== "ready" || hadKeys || last === noToken) return;
+  wasAccepted(await access.boundary.advance(await reserve(context, 1n, last), noHolder, context.signal));
+};
+
 /** Unbinds the resource's Lease, copies the marks, and binds that same version of the Lease. [R] */
 export const bindKeys = async (
   context: ReconcileContext,
@@ -85,6 +98,7 @@ export const bindKeys = async (
   mark: Token,
 ): Promise<FencedLease> => {
   const { clock } = context.deps;
+  await fenceSingleLock(context, access, seen, mark);
   // A holder remains if the resource was recreated with keys.
   const vacated =
     seen.view.holder === undefined

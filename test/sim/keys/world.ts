@@ -3,6 +3,7 @@ import { parseFencedResource } from "../../../src/api/fenced-resource.ts";
 import { systemNamespace } from "../../../src/api/names.ts";
 import type { Boundary } from "../../../src/boundary/port.ts";
 import { makeBoundaries } from "../../../src/boundary/registry.ts";
+import { noHolder } from "../../../src/controller/resource/boundary-plan.ts";
 import { keyedBinding } from "../../../src/core/keyed-lease.ts";
 import { noToken } from "../../../src/core/token.ts";
 import { highestKeyMark, type KeyMarkState, makeKeyMarks } from "../../../src/dev/key-marks.ts";
@@ -71,7 +72,7 @@ export const makeKeyWorld = async ({
       return withActorTimeout(actor, 5_000, undefined, sent, (why) => new Error(why));
     };
     return {
-      advance: unkeyed,
+      advance: async (_, holder) => (holder === noHolder ? { outcome: "ok" } : unkeyed()),
       reopen: unkeyed,
       verify: async () => ({ outcome: "proven" }),
       marks: () =>
