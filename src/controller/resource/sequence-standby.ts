@@ -39,7 +39,8 @@ export const prepareStandbys = async (
         "cannot create the standby sequence, so spec.tokens.store cannot change",
       );
       delayMs = checkIntervalMs;
-      if (state?.state === "unavailable") break;
+      // A database error affects every resource, unlike an error in one FencedSequence.
+      if (store === "PostgreSQL" && state?.state === "unavailable") break;
     }
     return delayMs;
   };
