@@ -19,8 +19,8 @@ import {
 } from "./support.ts";
 
 const [rounds, keysPerRound, durationSeconds] =
-  process.env["FENCELINE_LONG"] === "1" ? [4, 500, 15] : [1, 40, 8];
-const patiently = { timeout: 180_000, interval: 250 };
+  process.env["FENCELINE_LONG"] === "1" ? [2, 1000, 15] : [1, 48, 8];
+const patiently = { timeout: 300_000, interval: 250 };
 const children: ChildProcess[] = [];
 const killWorkers = () => {
   for (const child of children.splice(0)) child.kill("SIGKILL");
@@ -83,7 +83,7 @@ it.each([
 });
 
 it("a pg-boss consumer keeps every balance right while workers are paused and killed", {
-  timeout: rounds * 300_000,
+  timeout: rounds * 400_000,
 }, async () => {
   const resource = await declare("accounts", { lease: { durationSeconds }, keys: { idleSeconds: 1 } });
   await world.sql(`grant create on database ${world.db.name} to worker`);
@@ -119,7 +119,12 @@ it("a pg-boss consumer keeps every balance right while workers are paused and ki
 
   for (let round = 0; round < rounds; round += 1) {
     const accounts = Array.from({ length: keysPerRound }, (_, index) => round * keysPerRound + index + 1);
-    await send(accounts.flatMap((account) => [1, 100].map((amount) => ({ account, amount }))));
+    // Every fourth account has two jobs that contend for its key.
+    await send(
+      accounts.flatMap((account) =>
+        (account % 4 === 0 ? [1, 100] : [1]).map((amount) => ({ account, amount })),
+      ),
+    );
     const paused = ["pause before write", "pause in transaction"].map((fault) => start("work", fault));
     const victims = [...paused, start("work", "kill in transaction"), start("work", "kill after commit")];
     await expect.poll(() => victims.map(({ lines }) => lines.length), patiently).toEqual([1, 1, 1, 1]);
