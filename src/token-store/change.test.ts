@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { makeMemoryStore, type MemoryRows } from "../../test/harness/in-memory/sequence-store.ts";
 import { noToken } from "../core/token.ts";
