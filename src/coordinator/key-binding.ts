@@ -12,7 +12,7 @@ import { formatTooNew, keyMismatch, type Refusal, refuse, unguarded, unknownReso
 const withoutKey = ({ namespace, name }: ResourceName): ResourceName => ({ namespace, name });
 
 /** After a suspected rollback, raises the sequence and discards the reserved ranges of all keys with one write. */
-export const repairKeyRanges = async (
+const repairKeyRanges = async (
   deps: CoordinatorDeps,
   resource: ResourceSpec,
 ): Promise<Refusal | undefined> => {
@@ -41,6 +41,18 @@ export const repairKeyRanges = async (
   }
   deps.cache.repaired(resource, suspect);
   return undefined;
+};
+
+/** Handles a token above the Lease of its key. Every holder reveals the same restore, which needs only one repair. */
+export const reportHigherKeyToken = async (
+  deps: CoordinatorDeps,
+  resource: ResourceSpec,
+  token: Token,
+): Promise<void> => {
+  const own = (await readFresh(deps, withoutKey(resource)))?.lease.view;
+  if (own !== undefined && token <= grantedToken(own)) return;
+  deps.cache.reportHigherToken(resource, token);
+  await repairKeyRanges(deps, resource);
 };
 
 const findBinding = async (

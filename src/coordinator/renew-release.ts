@@ -36,7 +36,7 @@ import {
 } from "./responses.ts";
 import { type CachedLease, retryJitterMs, readFresh, renewalDurationSeconds } from "./lease-cache.ts";
 import type { CoordinatorDeps, LockSpec } from "./deps.ts";
-import { repairKeyRanges } from "./key-binding.ts";
+import { reportHigherKeyToken } from "./key-binding.ts";
 
 /** Maximum tries per request when writes conflict or their responses are lost. */
 const maxTries = 5;
@@ -164,11 +164,8 @@ const raiseSequence = async (
     { resource: key, token: seen },
     "a caller holds a token above the Lease; raising the sequence",
   );
+  if (resource.key !== undefined) return reportHigherKeyToken(deps, resource, seen);
   const suspect = deps.cache.reportHigherToken(resource, seen);
-  if (resource.key !== undefined) {
-    await repairKeyRanges(deps, resource);
-    return;
-  }
   const store = deps.storeOf(resource);
   if (store === undefined) return;
   const raised = await raiseAbove(deps, store, resource, lease, suspect.seen);

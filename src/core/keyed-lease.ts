@@ -7,7 +7,7 @@
  * | boundary | the boundary that has the marks of all held keys; {@link unboundKeys} during a change of boundary |
  * | token | the range floor: reserved tokens at or below it are discarded, in the Lease of every key |
  */
-import { drained, type LeaseChange, type LeaseView, validTokenRange } from "./lease.ts";
+import { drained, type LeaseChange, type LeaseView, safetyJump, validTokenRange } from "./lease.ts";
 import { type Observation, takeableAt, type TakeoverTiming } from "./observation.ts";
 import type { MonoTime, WallTime } from "./time.ts";
 import type { Token } from "./token.ts";
@@ -32,8 +32,8 @@ export const withRangeFloor = (lease: LeaseView, floor: Token, now: WallTime): L
   credit: { uid: lease.uid, token: floor, ceiling: floor },
 });
 
-/** Tokens to skip after a rollback. It is larger than for a single lock, because every new key takes a whole block. */
-export const keyedSafetyJump = 2n ** 30n;
+/** Tokens to skip after a rollback. Every new key takes a whole range, of 64 tokens by default. */
+export const keyedSafetyJump = 64n * safetyJump;
 
 /**
  * The earliest time at which the Lease of a key can be deleted. Its replacement is granted at once, so every wait of a

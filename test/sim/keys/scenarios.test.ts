@@ -1,8 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { sequenceName } from "../../../src/api/names.ts";
+import { watchHolderPods } from "../../../src/controller/resource/holder-pods.ts";
 import { keyedSafetyJump } from "../../../src/core/keyed-lease.ts";
 import type { Token } from "../../../src/core/token.ts";
-import { fencedResourceKind, fencedSequenceKind } from "../../../src/kube/kinds.ts";
+import { fencedResourceKind, fencedSequenceKind, podKind } from "../../../src/kube/kinds.ts";
 import { makeBarrier, responseLost } from "../../harness/in-memory/faults.ts";
 import { accounts, boundaryIn, makeKeyWorld } from "./world.ts";
 
@@ -170,6 +171,44 @@ describe("cleanup", () => {
     expect(await world.liveKeys()).toEqual([]);
   });
 
+  test("releases the key of a finished pod, and no other", async () => {
+    const world = await start();
+    const metadata = {
+      namespace: "shop",
+      name: "shard-0",
+      labels: { "fenceline.dev/inject": "true" },
+      annotations: { "fenceline.dev/resources": "accounts" },
+    };
+    const pod = await world.admin.create(podKind, { metadata, spec: { containers: [{ name: "app" }] } });
+    const resource = await world.admin.get(fencedResourceKind, accounts);
+    if (pod.outcome !== "ok" || resource.outcome !== "found") throw new Error("setup failed");
+    const { signal } = new AbortController();
+    const caller = { identity: `pod:${pod.object.metadata.uid}`, attempt: "1" };
+    await world.finish(
+      world
+        .coordinator()
+        .acquire({ resource: { ...accounts, key: "0" }, caller, note: undefined, waitMs: 0 }, signal),
+    );
+    await world.hold("1");
+    void watchHolderPods(
+      {
+        ...world.replicas[0].reading,
+        transport: world.api.transport({ name: "pods" }),
+        resources: { get: () => resource.object },
+        namespaces: undefined,
+        onPod: () => {},
+      },
+      signal,
+    );
+    expect(await world.tryKey("0")).toMatchObject({ code: "busy" });
+    await world.admin.patchStatus(podKind, metadata, { status: { phase: "Succeeded" } });
+    await world.pass(2_000);
+    expect([await world.tryKey("0"), await world.tryKey("1")]).toMatchObject([
+      { outcome: "granted" },
+      { code: "busy" },
+    ]);
+  });
+
   test("a new leader removes the keys of a deleted resource once they expire", async () => {
     const world = await start();
     const held = await world.hold("held");
@@ -261,6 +300,18 @@ describe("recovery without a boundary", () => {
     world.restart(1);
     await world.pass(1_000);
     expect(await world.use("other")).toBeGreaterThan(keyedSafetyJump);
+  });
+
+  test("holders that reveal the same restore cause one jump", async () => {
+    const world = await start();
+    for (const key of ["a", "b"]) await world.use(key);
+    const snapshot = world.api.snapshot();
+    const holders = [await world.hold("a"), await world.hold("b")];
+    world.api.restore(snapshot);
+    for (const index of [0, 1] as const) world.restart(index);
+    await world.pass(2_000);
+    for (const held of holders) expect(await held.renew()).toMatchObject({ code: "lost" });
+    expect((await world.use("a")) / keyedSafetyJump).toBe(1n);
   });
 
   test("a deleted sequence is not rebuilt from the resource's Lease", async () => {
