@@ -178,7 +178,12 @@ const calls: Call[] = [
     request: http.forceReleaseRequest,
     answer: http.forceReleaseResponse,
   },
-  { title: "State", line: `GET ${base}`, needs: "the verb `get`", answer: http.stateResponse },
+  {
+    title: "State",
+    line: `GET ${base}`,
+    needs: "the verb `get`. Add `?key=` with a percent-encoded key for the state of that key",
+    answer: http.stateResponse,
+  },
   {
     title: "Several renewals",
     line: `POST ${http.paths.renewals}`,

@@ -1,11 +1,10 @@
-import { readFile } from "node:fs/promises";
-import { modelFile, type Verdict } from "./spin.ts";
+import { readModels, type Verdict } from "./spin.ts";
 import type { Removal, Scenario } from "./scenarios.ts";
 
 /** The model's rule names and descriptions, in source order. */
 export const rules = async (): Promise<Map<string, string>> =>
   new Map(
-    [...(await readFile(modelFile, "utf8")).matchAll(/^#define ([a-z_]+) \d+ +\/\* (.+) \*\/$/gm)].map(
+    [...(await readModels()).matchAll(/^#define ([a-z_]+) \d+ +\/\* (.+) \*\/$/gm)].map(
       ([, rule = "", says = ""]) => [rule, says],
     ),
   );
@@ -36,7 +35,9 @@ export const page = (whole: readonly string[], removed: readonly string[]): stri
 
 \`fenceline.pml\` models [the protocol](../../concepts/protocol.md) for one resource in Promela. It includes coordinators with stale caches and lost responses, the controller, a boundary, and deletions, copies and restores. The model is untimed: a Lease can be taken over at any moment, so the results do not depend on clocks.
 
-\`npm run model\` checks the model with Debian's \`spin\` and \`gcc\` and regenerates this page. It needs about two minutes and 2.5 GB of memory. The default test run uses smaller bounds.
+\`keys.pml\` (\`KEYS=1\`) models one key of a [keyed resource](../../concepts/protocol.md#keys), with the removal of its Lease and mark. It omits renewals and copied Leases, which keys share with the first model.
+
+\`npm run model\` checks the model with Debian's \`spin\` and \`gcc\` and regenerates this page. It needs about three minutes and 2.5 GB of memory. The default test run uses smaller bounds.
 
 ## Verified scenarios
 

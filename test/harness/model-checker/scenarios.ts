@@ -26,6 +26,8 @@ export interface Bounds {
   SWITCHES: number;
   /** Number of boundary restarts or restores. */
   CLOSE: number;
+  /** Selects keys.pml, where DELETES also bounds removals of the mark and KEEP adds another key. */
+  KEYS: number;
 }
 
 const bounds = (some: Partial<Bounds>): Bounds => ({
@@ -42,6 +44,7 @@ const bounds = (some: Partial<Bounds>): Bounds => ({
   SEQUENCE: 0,
   SWITCHES: 0,
   CLOSE: 0,
+  KEYS: 0,
   ...some,
 });
 
@@ -59,6 +62,8 @@ const scenario = (name: string, some: Partial<Bounds>, less: Partial<Bounds>): S
   quick: bounds({ ...some, ...less }),
 });
 
+const keyed = { KEYS: 1, BOUNDARY: 1, DELETES: 1 };
+
 export const scenarios: readonly Scenario[] = [
   scenario("Lease deleted, no boundary", { KEEP: 1, LOSSES: 1, DELETES: 2 }, { DELETES: 1 }),
   scenario("three attempts", { ATTEMPTS: 3, KEEP: 1, LOSSES: 1, DELETES: 1 }, { LOSSES: 0 }),
@@ -72,6 +77,18 @@ export const scenarios: readonly Scenario[] = [
     "boundary restarted, etcd restored",
     { BOUNDARY: 1, REQUESTS: 2, CLOSE: 2, RESTORE: 1 },
     { CLOSE: 1 },
+  ),
+  scenario(
+    "key removed and used again",
+    { ...keyed, DELETES: 2, KEEP: 1, LOSSES: 1 },
+    { REQUESTS: 2, KEEP: 0 },
+  ),
+  scenario("key moved to another boundary", { ...keyed, REQUESTS: 2, SWITCHES: 2 }, { SWITCHES: 1 }),
+  scenario("key's boundary restored", { ...keyed, REQUESTS: 2, CLOSE: 1, LOSSES: 1 }, { LOSSES: 0 }),
+  scenario(
+    "key's boundary restarted, etcd restored",
+    { ...keyed, REQUESTS: 2, CLOSE: 1, RESTORE: 1 },
+    { REPLICAS: 1 },
   ),
 ];
 
@@ -124,4 +141,16 @@ export const removals: readonly Removal[] = [
   without("reopen_max", { ...small, CLOSE: 1, RESTORE: 1 }, "first"),
   without("effect_atomic", { REPLICAS: 1, BOUNDARY: 1 }),
   without("effect_token", { REPLICAS: 1, BOUNDARY: 1 }),
+  without("key_reserve", keyed),
+  without("key_create_empty", keyed),
+  without("key_delete_version", keyed),
+  without("key_floor", keyed),
+  without("key_floor_atomic", keyed),
+  without("key_confirm", { ...keyed, REQUESTS: 2, SWITCHES: 1 }),
+  without("key_unbind", { ...keyed, REQUESTS: 2, SWITCHES: 1 }),
+  without("key_switch_floor", { ...keyed, REQUESTS: 2, SWITCHES: 2 }),
+  without("key_switch_remove", { ...keyed, REQUESTS: 2, SWITCHES: 2 }),
+  without("key_reopen_floor", { ...keyed, REQUESTS: 2, CLOSE: 1 }),
+  without("key_reopen_remove", { ...keyed, REQUESTS: 2, CLOSE: 1 }),
+  without("key_reopen_above", { ...keyed, REQUESTS: 2, REPLICAS: 1, CLOSE: 1, RESTORE: 1 }),
 ];

@@ -1,4 +1,4 @@
-/** Runs Spin on the model of the protocol: docs/development/model/fenceline.pml. */
+/** Runs Spin on the models of the protocol in docs/development/model. */
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -7,6 +7,10 @@ import { promisify } from "node:util";
 import type { Bounds } from "./scenarios.ts";
 
 export const modelFile = join(import.meta.dirname, "../../../docs/development/model/fenceline.pml");
+const keysModelFile = join(modelFile, "../keys.pml");
+
+export const readModels = async (): Promise<string> =>
+  (await readFile(modelFile, "utf8")) + (await readFile(keysModelFile, "utf8"));
 
 const run = promisify(execFile);
 const limits = { timeout: 300_000, maxBuffer: 16 * 1024 * 1024, killSignal: "SIGKILL" } as const;
@@ -30,7 +34,7 @@ const bare = (expression: string) => expression.replaceAll(/[\s()]/g, "");
 
 /** Maps each assertion's expression to the invariants named in its trailing comment. */
 const invariants = async (): Promise<Map<string, string>> => {
-  const source = await readFile(modelFile, "utf8");
+  const source = await readModels();
   return new Map(
     [...source.matchAll(/assert\((.+?)\);?\s*\/\* (I[\dI, ]+) \*\//g)].map(
       ([, expression = "", names = ""]) => [bare(expression), names],
@@ -52,7 +56,7 @@ export const check = async (
     const set = Object.entries({ ...bounds, REMOVED: removed ?? 0 }).map(
       ([name, value]) => `-D${name}=${value}`,
     );
-    await run("spin", ["-a", ...set, modelFile], inside);
+    await run("spin", ["-a", ...set, bounds.KEYS === 1 ? keysModelFile : modelFile], inside);
     const hunts = removed !== undefined;
     const flags = ["-DSAFETY", "-DCOLLAPSE", "-DVECTORSZ=2048", `-DMEMLIM=${memoryMegabytes}`];
     if (hunts && search === "shortest") flags.push("-DBFS");
