@@ -17,13 +17,18 @@ export const makeKeyChecker = (getWorld: () => KeyWorld, hasBoundary: boolean) =
 
   const report = (invariant: string, message: string) => void violations.push({ invariant, message });
 
-  /** A mark is the token that the boundary accepts, so a low mark is a stale write waiting to happen. */
+  /** A low mark accepts a stale write, and a low floor accepts a late advance that creates such a mark. */
   const checkMarks = () => {
     const database = getWorld().bindings.get(binding);
     if (database === undefined || database.closing !== undefined) return;
-    for (const [key, { token }] of database.keys) {
-      const highest = highestReturned.get(key) ?? 0n;
-      if (token < highest) report("I9", `key ${key} accepts token ${token} after ${highest} was returned`);
+    for (const [key, highest] of highestReturned) {
+      const mark = database.keys.get(key)?.token;
+      const bound = mark ?? database.floor;
+      if (bound < highest)
+        report(
+          "I9",
+          `key ${key} has ${mark === undefined ? "floor" : "mark"} ${bound} after token ${highest} was returned`,
+        );
     }
   };
 

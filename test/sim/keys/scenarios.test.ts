@@ -179,7 +179,10 @@ describe("cleanup", () => {
       labels: { "fenceline.dev/inject": "true" },
       annotations: { "fenceline.dev/resources": "accounts" },
     };
-    const pod = await world.admin.create(podKind, { metadata, spec: { containers: [{ name: "app" }] } });
+    const pod = await world.admin.create(podKind, {
+      metadata,
+      spec: { restartPolicy: "Never", containers: [{ name: "app" }] },
+    });
     const resource = await world.admin.get(fencedResourceKind, accounts);
     if (pod.outcome !== "ok" || resource.outcome !== "found") throw new Error("setup failed");
     const { signal } = new AbortController();
@@ -201,7 +204,12 @@ describe("cleanup", () => {
       signal,
     );
     expect(await world.tryKey("0")).toMatchObject({ code: "busy" });
-    await world.admin.patchStatus(podKind, metadata, { status: { phase: "Succeeded" } });
+    await world.admin.patch(podKind, metadata, {
+      status: {
+        phase: "Succeeded",
+        containerStatuses: [{ name: "app", restartCount: 0, state: { terminated: { exitCode: 0 } } }],
+      },
+    });
     await world.pass(2_000);
     expect([await world.tryKey("0"), await world.tryKey("1")]).toMatchObject([
       { outcome: "granted" },

@@ -81,7 +81,22 @@ const injectFault = ({ world, dice, checker }: KeyRun, mode: (typeof modes)[numb
       const { inUse } = databases[dice.pick("a", "b")];
       inUse.add(dice.pick(...keys));
       later(() => inUse.clear());
-      void world.patch({ boundary: boundaryIn(dice.pick("a", "b")) });
+      const change = () => world.patch({ boundary: boundaryIn(dice.pick("a", "b")) });
+      if (dice.chance(0.5)) return void change();
+      // The whole change happens between two steps of a grant.
+      const cancel = api.fault(
+        {
+          verb: "update",
+          resource: dice.pick("leases", "fencedsequences/status"),
+          client: replicas[1].actor.name,
+        },
+        async (serve) => {
+          await change();
+          await time.sleep(500);
+          return serve();
+        },
+      );
+      later(cancel);
     },
     "boundary restores"() {
       const backup = structuredClone(databases.a);

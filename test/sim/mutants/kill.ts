@@ -13,6 +13,8 @@ const simulation = async () => {
       return (await import("../liveness.ts")).simulateLiveness;
     case "task":
       return (await import("../tasks.ts")).simulateTasks;
+    case "key":
+      return (await import("../keys/simulate.ts")).simulateKeys;
     default: {
       const { simulate } = await import("../simulate.ts");
       return (seed: number) => simulate({ seed });

@@ -3,6 +3,7 @@
  * docs/development/model) or adds a plausible coding mistake. Mutants are text patches applied at module load in a
  * dedicated process, so production code needs no test switches.
  */
+import { keyMutants } from "./key-mutants.ts";
 
 interface Edit {
   file: string;
@@ -13,8 +14,8 @@ interface Edit {
 
 export interface Mutant {
   name: string;
-  /** `liveness`, `effect` and `task` mutants run in their own simulations. */
-  kind: "rule" | "slip" | "liveness" | "effect" | "task";
+  /** `liveness`, `effect`, `task` and `key` mutants run in their own simulations. */
+  kind: "rule" | "slip" | "liveness" | "effect" | "task" | "key";
   /** Description of the removed rule or the defect. */
   description: string;
   edits: Edit[];
@@ -760,4 +761,5 @@ export const mutants: readonly Mutant[] = [
     ),
     edit("src/controller/task/end.ts", "if (hasLostLease(pod))", "if (false)"),
   ),
+  ...keyMutants,
 ];

@@ -73,6 +73,14 @@ Faults that violate [L1 or L2](../concepts/protocol.md#liveness), found by \`tes
 | --- | --- | --- | --- | --- |
 ${table("liveness", kills)}
 
+## Keys
+
+These mutants remove rules of [keyed resources](../concepts/protocol.md#keys) and run in \`test/sim/keys\`. \`leak\` means that Leases, marks or cache entries remain after all keys are idle.
+
+| rule | requirement | seed | breaks | violation |
+| --- | --- | --- | --- | --- |
+${table("key", kills)}
+
 ## External side effects
 
 These mutants remove rules of [the ledger](../guides/side-effects.md) and run in a separate simulation, which checks for:
