@@ -46,6 +46,7 @@ export default defineConfig({
           "test/cluster/bench/clientgo.test.ts",
           "test/cluster/coordinator/counts.test.ts",
           "test/cluster/coordinator/faults.test.ts",
+          "test/cluster/coordinator/keys-upgrade.test.ts",
           "test/cluster/harness/crash.test.ts",
           "test/cluster/harness/lab.test.ts",
           "test/cluster/histories/recorded.test.ts",

@@ -29,6 +29,7 @@ export interface Caller {
 export interface Held {
   attempt: string;
   token: string;
+  key?: string;
 }
 
 export const pathOf = (resource: string): string => {
@@ -40,6 +41,7 @@ export const pathOf = (resource: string): string => {
 export const heldBy = ({ body }: CallerResponse): Held => ({
   attempt: String(body["attempt"]),
   token: String(body["token"]),
+  ...(typeof body["key"] === "string" && { key: body["key"] }),
 });
 
 /** `bearer` is the bearer token itself, not a file path. */
