@@ -117,9 +117,9 @@ describe("without a boundary", () => {
     expect(
       await expectRejection(create("lazy", { keys: {}, boundary: { advance: "OnFirstWrite" } })),
     ).toContain("requires boundary.advance OnGrant");
-    expect(await expectRejection(create("objects", { keys: {}, boundary: { type: "Kubernetes" } }))).toContain(
-      "is not supported by this boundary type",
-    );
+    expect(
+      await expectRejection(create("objects", { keys: {}, boundary: { type: "Kubernetes" } })),
+    ).toContain("is not supported by this boundary type");
   });
 
   test("users delete only free key Leases, and Fenceline deletes no others", async () => {
@@ -165,7 +165,9 @@ test.concurrent("a key stays fenced through rebinding, a database restart and cl
   const write = async ({ token }: Held) => {
     const client = await world.server.connect(world.db.name, "worker");
     const update = `update ${table} set v = 'x' where (select fenceline.enter_key($1, '1', $2))`;
-    return stateOf(client.query(update, [resource, token])).finally(() => client.end());
+    const state = await stateOf(client.query(update, [resource, token]));
+    await client.end();
+    return state;
   };
   const old = await hold(worker, resource, "1");
   await worker.release(resource, old);
