@@ -136,7 +136,6 @@ describe("fenceline guard", () => {
       "alter function fenceline.enter(text, bigint) security invoker; grant execute on function fenceline.reserve to public",
       "alter event trigger fenceline_ddl disable; alter table orders disable trigger user",
       "revoke usage on schema fenceline from fenceline_owner",
-      "revoke all on orders from fenceline_prober",
       `drop event trigger fenceline_drop; drop event trigger fenceline_ddl; ${dropAll}`,
     ]) {
       await admin(drop);

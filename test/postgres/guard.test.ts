@@ -411,19 +411,21 @@ describe("bypasses", () => {
     expect(await refusal(admin.run(guardTable({ schema: "shop", name: "far" }, "shop/far")))).toBe("42809");
   });
 
-  test("reports missing probe privileges with a working fix", async () => {
+  test("verifies a table without the probe's privileges, and warns with a working fix", async () => {
     const { name, text, resource } = await table();
     await admin.run(guardTable(name, resource));
     await db.advance(resource, 42);
     await db.admin.query("revoke usage on schema shop from fenceline_prober");
-    expect((await issuer.run(probe(resource))).some(refuses)).toBe(false);
+    expect((await issuer.run(probe(resource))).map(refuses)).toEqual([true]);
     let [found] = await listBypasses(resource);
     expect(found).toMatchObject({ kind: "probe", state: "warning" });
     await db.admin.query(found?.closeWith ?? "");
     await db.admin.query(`revoke update on ${text} from fenceline_prober`);
     [found] = await listBypasses(resource);
     expect(found).toMatchObject({ kind: "probe" });
+    expect((await issuer.run(probe(resource))).map(refuses)).toEqual([true]);
     await db.admin.query(found?.closeWith ?? "");
+    expect(await listBypasses(resource)).toEqual([]);
     expect((await issuer.run(probe(resource))).every(refuses)).toBe(true);
   });
 
