@@ -183,6 +183,8 @@ const applyMigrations = async (
   }
   if (due.length > 0) await prepareUpgrade(session, take);
   // Restore the installed version's definitions first, because the next migration builds on them.
+  // A redefined function can call one that was created after it and is still missing.
+  if (broken.length > 0) await session("set local check_function_bodies = off");
   for (const change of broken) await session(restoreFunctionSql(known, change));
   const applied: number[] = [];
   for (const migration of due) {
