@@ -130,6 +130,8 @@ export interface Boundary {
   reopen(token: Token, holder: HolderId | undefined, closing: string, signal?: AbortSignal): Promise<Advance>;
   /** Omitted if the type does not support keys. */
   keys?: KeyMarks;
+  /** For a resource without keys: the open key marks of an earlier resource of this name, and their highest token. */
+  formerKeys?(signal?: AbortSignal): Promise<{ marks: KeyMarks; granted: Token } | undefined>;
   /** Probes the guard without changing data, and checks for bypasses. */
   verify(signal?: AbortSignal): Promise<Verification>;
   /** Counts side effects without a known outcome, of one key or of all. Undefined if the query fails. */

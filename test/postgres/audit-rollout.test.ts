@@ -200,3 +200,24 @@ test("recreating a resource with keys fences its last holder", { timeout: 240_00
   const worker = await db.as("worker");
   expect(await stateOf(worker.query(`select fenceline.enter('shop/split', ${holding.token})`))).toBe("FNC01");
 });
+
+test("recreating a resource without keys fences the holders of its keys", { timeout: 240_000 }, async () => {
+  await db.admin.query("create table joined (id int)");
+  await using controller = await startController("joined");
+  const managed = { secretRef: { name: "issuer" }, manage: true, adminSecretRef: { name: "postgres" } };
+  const fenced = () => expect.poll(controller.status, eventually).toMatchObject({ guarantee: "Fenced" });
+  await controller.apply({ ...managed, tables: [{ name: "joined", keyColumn: "id" }] }, { keys: {} });
+  await fenced();
+  const holding = await acquire(controller.client, "shop/joined", { key: "7", waitMs: eventually.timeout });
+  await holding.release();
+  const worker = await db.as("worker");
+  const resume = () =>
+    stateOf(worker.query(`select fenceline.read_checkpoint('shop/joined/7', ${holding.token})`));
+  expect(await resume()).toBe("00000");
+  await controller.remove();
+  await controller.apply({ ...managed, tables: [{ name: "joined" }] });
+  await fenced();
+  await using next = await acquire(controller.client, "shop/joined", { waitMs: eventually.timeout });
+  expect(next.token).toBeGreaterThan(holding.token);
+  expect(await resume()).toBe("FNC01");
+});

@@ -112,6 +112,18 @@ export const makePostgresBoundary = (deps: PostgresBoundaryDeps): Boundary => {
       ),
 
     ...(keyed && { keys: makePostgresKeyMarks(deps) }),
+    async formerKeys(signal) {
+      const [state] = await database
+        .run(keyState(resource), { signal, withinMs: readTimeoutMs })
+        .catch((error: unknown) => {
+          // The function is undefined before schema 5.
+          if (error instanceof DatabaseError && error.sqlstate === "42883") return [];
+          throw error;
+        });
+      return state?.closing === null
+        ? { marks: makePostgresKeyMarks(deps), granted: state.granted }
+        : undefined;
+    },
     takeDecisions: (signal) => takeDecisions(database, resource, signal),
     openEffects: ({ key, ...options } = {}) => queryOptional(openEffects(scopeOf(resource, key)), options),
     taskActivity: (key, withCheckpoints) =>

@@ -25,7 +25,7 @@ import type { Findings } from "./conditions.ts";
 import { type BoundarySnapshot, mismatch } from "./boundary-read.ts";
 import type { ReconcileContext } from "./context.ts";
 import type { PendingEvent } from "./events.ts";
-import { bindKeys, reopenKeys } from "./key-boundary.ts";
+import { bindKeys, fenceFormerKeys, reopenKeys } from "./key-boundary.ts";
 import { observeLease } from "./lease.ts";
 import type { SequenceResult } from "./sequence-apply.ts";
 
@@ -102,6 +102,7 @@ const bind = async (
     signal,
   } = context;
   if (resource.keys !== undefined) return { lease: await bindKeys(context, access, seen, mark), mark };
+  await fenceFormerKeys(context, access, seen);
   let above = mark;
   /** The boundary has the Lease's token for another attempt, so the holder needs a new token. */
   let taken = false;

@@ -3,7 +3,7 @@
  * covers every other token. Every function throws if the reconcile must be retried.
  */
 import { requireKeyMarks, type UsableBoundary } from "../../boundary/access.ts";
-import type { Advance, KeyAdvance, KeyMarks } from "../../boundary/port.ts";
+import type { Advance, KeyAdvance, KeyMark, KeyMarks } from "../../boundary/port.ts";
 import { keyedBinding, requiredFormat, unboundKeys, withRangeFloor } from "../../core/keyed-lease.ts";
 import { drained, forced, grantedToken, type LeaseChange } from "../../core/lease.ts";
 import { higher, noToken, type Token } from "../../core/token.ts";
@@ -53,16 +53,14 @@ const wasAccepted = (advance: KeyAdvance): boolean => {
   );
 };
 
-/** The boundary may be in use, as after a change of its Secret, so marks that are already correct are not touched. */
-const copyMarks = async (context: ReconcileContext, marks: KeyMarks, floor: Token): Promise<void> => {
-  const { deps, signal } = context;
-  const held = await listHeld(context);
-  const existing = new Map((await marks.list(signal)).map(({ key, token }) => [key, token]));
-  await forEachLimited(held, async ({ key, token, holder, lease }) => {
-    if (existing.get(key) === token || wasAccepted(await marks.advance(key, token, holder, signal))) return;
-    const why = "the controller: the new boundary rejects this token";
-    await write(context, lease, forced(lease.view, why, deps.clock.wall()), key);
-  });
+/** Invalidates every token up to `floor`, except those of `held`. */
+const fenceOtherMarks = async (
+  context: ReconcileContext,
+  marks: KeyMarks,
+  floor: Token,
+  held: readonly KeyMark[],
+): Promise<void> => {
+  const { signal } = context;
   await marks.raiseFloor(floor, signal);
   const current = new Map(held.map(({ key, token }) => [key, token]));
   const listStale = async () =>
@@ -77,6 +75,19 @@ const copyMarks = async (context: ReconcileContext, marks: KeyMarks, floor: Toke
   );
 };
 
+/** The boundary may be in use, as after a change of its Secret, so marks that are already correct are not touched. */
+const copyMarks = async (context: ReconcileContext, marks: KeyMarks, floor: Token): Promise<void> => {
+  const { deps, signal } = context;
+  const held = await listHeld(context);
+  const existing = new Map((await marks.list(signal)).map(({ key, token }) => [key, token]));
+  await forEachLimited(held, async ({ key, token, holder, lease }) => {
+    if (existing.get(key) === token || wasAccepted(await marks.advance(key, token, holder, signal))) return;
+    const why = "the controller: the new boundary rejects this token";
+    await write(context, lease, forced(lease.view, why, deps.clock.wall()), key);
+  });
+  await fenceOtherMarks(context, marks, floor, held);
+};
+
 /** No grant of a key raises the mark of a single lock, so its last holder would remain valid after keys were added. */
 const fenceSingleLock = async (
   context: ReconcileContext,
@@ -88,6 +99,23 @@ const fenceSingleLock = async (
   const hadKeys = requiredFormat(view.boundary) > 1;
   if (access.kind !== "ready" || hadKeys || last === noToken) return;
   wasAccepted(await access.boundary.advance(await reserve(context, 1n, last), noHolder, context.signal));
+};
+
+/**
+ * No grant of a single lock raises the mark of a key, so key holders would remain valid after keys were removed. The
+ * Lease is unbound first, so that a replica with the old spec grants no key above the floor.
+ */
+export const fenceFormerKeys = async (
+  context: ReconcileContext,
+  access: UsableBoundary,
+  seen: FencedLease,
+): Promise<void> => {
+  const former = access.kind === "ready" ? await access.boundary.formerKeys?.(context.signal) : undefined;
+  if (former === undefined) return;
+  const { view } = seen;
+  if (requiredFormat(view.boundary) > 1 && view.boundary !== unboundKeys)
+    await write(context, seen, { ...drained(view, context.deps.clock.wall()), boundary: unboundKeys });
+  await fenceOtherMarks(context, former.marks, await reserve(context, 0n, former.granted), []);
 };
 
 /** Unbinds the resource's Lease, copies the marks, and binds that same version of the Lease. [R] */
