@@ -1,4 +1,6 @@
 import { afterAll, expect, inject, test } from "vitest";
+import { guardTables } from "../../src/boundary/postgres/install.ts";
+import type { Session } from "../../src/postgres/database.ts";
 import { dropDdlGuard } from "../../src/postgres/schema/ddl-guard.ts";
 import { runProgram } from "../harness/postgres-servers/lab.ts";
 import { startServer } from "../harness/postgres-servers/server.ts";
@@ -135,4 +137,22 @@ test("for an application with one role, verify's fixes work in one round and sta
   expect(
     await transact(db.owner, holder, insert, "create table more (id int)", "alter table items add note text"),
   ).toBe("00000");
+});
+
+test("install does not search for bypasses again while it holds a contended lock", async () => {
+  const db = await applicationDatabase(server, tables);
+  await db.fence("orders");
+  await db.job.query("begin; insert into items values (1)");
+  const sent: string[] = [];
+  const session: Session = async (text) => {
+    sent.push(text);
+    if (text.startsWith("rollback to")) await db.job.query("commit");
+    return [await db.admin.query(text)].flat().at(-1)?.rows ?? [];
+  };
+  await guardTables({ where: db.name, session: (use) => use(session) }, holder.resource, {
+    tables: [{ schema: "public", name: "items" }],
+  });
+  expect(sent).toContain("rollback to savepoint unlocked");
+  expect(sent.filter((text) => text.includes("'swapped'"))).toHaveLength(1);
+  expect(await stateOf(db.job.query("insert into items values (2)"))).toBe("FNC02");
 });

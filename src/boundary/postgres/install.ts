@@ -63,7 +63,7 @@ const repairableKinds: ReadonlySet<BypassKind> = new Set(["swapped", "probe"]);
 
 /** Runs `change` atomically. It is repeated while a lock is not available. */
 const transact = <T>(
-  database: Database,
+  database: Pick<Database, "session" | "where">,
   { timeoutMs = defaultLockTimeoutMs, signal }: GuardChangeOptions,
   change: (transaction: GuardTransaction) => Promise<T>,
 ): Promise<T> =>
@@ -128,19 +128,20 @@ const applySettings = async (transaction: GuardTransaction, resource: string, ch
  * @throws DatabaseError
  */
 export const guardTables = (
-  database: Database,
+  database: Pick<Database, "session" | "where">,
   resource: string,
   change: GuardChange,
   options: GuardChangeOptions = {},
-): Promise<z.infer<typeof storedSettings> & GuardPolicy> =>
-  transact(database, options, async (transaction) => {
+): Promise<z.infer<typeof storedSettings> & GuardPolicy> => {
+  let repairs: string[] | undefined;
+  return transact(database, options, async (transaction) => {
     const version = await readSchemaVersion(transaction);
     for (const table of change.tables) await runOnTable(transaction, table, registerTable(table, resource));
     for (const table of change.tables)
       if (table.keyColumn || (table.keyColumn === null && version >= 5))
         await runOnTable(transaction, table, setKeyColumn(table));
-    // Searched before any table is locked, because this is the slowest step.
-    const repairs = (await findBypasses(transaction, resource))
+    // The slowest step runs once, before any table is locked: a retry starts with the contended lock already held.
+    repairs ??= (await findBypasses(transaction, resource))
       .filter(({ kind, closeWith }) => repairableKinds.has(kind) && !closeWith.startsWith("--"))
       .map(({ closeWith }) => closeWith);
     const settings = await applySettings(transaction, resource, change);
@@ -153,6 +154,7 @@ export const guardTables = (
     for (const text of new Set(repairs)) await transaction.run({ text, row: z.unknown() });
     return settings;
   });
+};
 
 /** Repairs the guard of every table that has one, one resource at a time. @throws DatabaseError */
 export const repairAll = async (
