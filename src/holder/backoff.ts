@@ -14,6 +14,9 @@ export const releaseMs = 2000;
 /** How long transient coordinator errors are retried, even with `waitMs: 0`. */
 export const transientRetryMs = 10_000;
 
+/** Longest time to retry an acquire that reaches only replicas of an older version. */
+export const upgradeRetryMs = 60_000;
+
 /** Interval between sending renewals: the coordinator's value, capped so that the lease survives a lost renewal. */
 export const renewalIntervalMs = ({ leaseDurationMs, renewAfterMs }: Term): number =>
   Math.max(100, Math.min(renewAfterMs, leaseDurationMs / 3));

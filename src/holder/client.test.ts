@@ -1,9 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { makeFakeClock } from "../../test/support/clock.ts";
+import { makeFakeClock, makeFakeRandom } from "../../test/support/clock.ts";
 import { problem } from "../api/problem.ts";
 import type { Token } from "../core/token.ts";
 import { type HttpClient, type JsonRequest, NoAnswer } from "../runtime/http/client.ts";
+import { silentLogger } from "../runtime/logger.ts";
 import { makeCoordinatorClient } from "./client.ts";
+import { makeHolder } from "./holder.ts";
 
 const attempt = "0f8fad5b-d9cb-469f-a165-70867728950e";
 
@@ -186,5 +188,39 @@ describe("transport failures", () => {
 
   it("rethrows programming errors", async () => {
     await expect(acquire(new TypeError("from the test"))).rejects.toThrow(TypeError);
+  });
+});
+
+/** Holds a key for 90 s. Requests reach a replica that predates keys, except those that `isUpgraded` selects. */
+const holdKey = async (isUpgraded: (request: JsonRequest) => boolean) => {
+  const clock = makeFakeClock();
+  const rejection = problem("invalid_request", "unknown field key: correct its name, or remove it");
+  const http: HttpClient = {
+    send: async (request) => ({
+      headers: {},
+      ...(isUpgraded(request) ? { status: 200, body: grant } : { status: 400, body: rejection }),
+    }),
+    close: () => {},
+  };
+  const client = makeCoordinatorClient({ http, clock });
+  const holder = makeHolder({ client, clock, random: makeFakeRandom(), log: silentLogger });
+  const holding = holder.hold({ resource: "shop/orders", key: "7" });
+  await clock.advance(90_000);
+  return holding;
+};
+
+describe("a replica that predates keys", () => {
+  it("makes acquires and renewals retry on a new connection", async () => {
+    const holding = await holdKey(({ newConnection }) => newConnection === true);
+    expect(await holding.granted).toMatchObject({ kind: "granted" });
+    expect(holding.lost.aborted).toBe(false);
+  });
+
+  it("ends an unlimited wait with advice to upgrade if no other replica responds", async () => {
+    const holding = await holdKey(() => false);
+    expect(await holding.granted).toMatchObject({
+      kind: "refused",
+      detail: expect.stringContaining("upgrade Fenceline"),
+    });
   });
 });

@@ -141,12 +141,14 @@ export const makeCoordinatorClient = (deps: ClientDeps) => ({
     { waitedMs = 0, ...body }: AcquireBody,
     timeoutMs: number,
     signal?: AbortSignal,
+    newConnection?: boolean,
   ) =>
     call(deps, resourcePath(resource, "/acquire"), readGrant, {
       body,
       headers: { [waitedHeader]: String(waitedMs) },
       timeoutMs,
       signal,
+      newConnection,
     }),
   owner: (resource: string, timeoutMs: number, key?: string) =>
     call(

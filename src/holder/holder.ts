@@ -124,12 +124,13 @@ const start = (
   signal?.addEventListener("abort", giveUp, { once: true });
   if (signal?.aborted) giveUp();
 
-  const acquire = async (waitMs: number, waitedMs: number): Promise<Reply<Grant>> => {
+  const acquire = async (waitMs: number, waitedMs: number, newConnection: boolean): Promise<Reply<Grant>> => {
     const reply = await client.acquire(
       resource,
       { attempt, key, waitMs, waitedMs, label },
       waitMs + acquireResponseMs,
       over.signal,
+      newConnection,
     );
     maybeCommitted ||= mayHaveCommitted(reply);
     return reply;

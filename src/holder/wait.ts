@@ -3,7 +3,7 @@ import type { LossReason } from "../core/loss.ts";
 import { elapsed, type MonoTime } from "../core/time.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import type { Reply } from "./client.ts";
-import { acquireRetryMs, maxPollMs, transientRetryMs } from "./backoff.ts";
+import { acquireRetryMs, maxPollMs, transientRetryMs, upgradeRetryMs } from "./backoff.ts";
 import type { LeaseTracker } from "./lease.ts";
 import type { Grant, ProblemResponse } from "./wire.ts";
 
@@ -68,7 +68,7 @@ interface AcquireLoopDeps {
   random: Random;
   tracker: LeaseTracker;
   over: AbortSignal;
-  acquire: (waitMs: number, waitedMs: number) => Promise<Reply<Grant>>;
+  acquire: (waitMs: number, waitedMs: number, newConnection: boolean) => Promise<Reply<Grant>>;
 }
 
 export type NoGrant = Exclude<WaitEnd, { kind: "granted" }>;
@@ -107,11 +107,13 @@ export const untilGranted = async ({
   const spent = (): number => elapsed(started, clock.mono());
   let reached = false;
   let failures = 0;
+  /** Set while outdated replicas respond. A pooled connection would reach the same replica again. */
+  let upgradeBudgetMs: number | undefined;
   // The first request does not wait, so that the current holder can be reported immediately.
   let pollMs = 0;
   for (;;) {
     const requestedAt = clock.mono();
-    const reply = await acquire(pollMs, Math.floor(spent()));
+    const reply = await acquire(pollMs, Math.floor(spent()), upgradeBudgetMs !== undefined);
     if (reply.kind === "ok") return { kind: "granted", ...reply.value, sentAt: reply.sentAt };
     if (over.aborted) return { kind: "given_up" };
     if (reply.kind === "refused" && reply.problem.code === "lost") {
@@ -131,7 +133,13 @@ export const untilGranted = async ({
     } else {
       reached = true;
       const { problem } = reply;
-      const left = retryBudgetMs(problem, waitMs ?? Infinity) - spent();
+      if (problem.outdated)
+        upgradeBudgetMs ??= Math.min(
+          spent() + upgradeRetryMs,
+          Math.max(waitMs ?? Infinity, transientRetryMs),
+        );
+      else upgradeBudgetMs = undefined;
+      const left = (upgradeBudgetMs ?? retryBudgetMs(problem, waitMs ?? Infinity)) - spent();
       if (left <= 0) return toWaitFailure(problem);
       if (problem.code === "busy") {
         failures = 0;

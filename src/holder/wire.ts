@@ -49,6 +49,8 @@ export interface ProblemResponse {
   reason?: LossReason | undefined;
   taskState?: string | undefined;
   retryAfterMs?: number | undefined;
+  /** This replica predates the request. During a rolling upgrade, another one can serve it. */
+  outdated?: true;
 }
 
 type JsonFields = Record<string, unknown>;
@@ -123,9 +125,16 @@ export const readProblem = (body: unknown): ProblemResponse | undefined => {
   if (!isFields(body)) return undefined;
   const code = textOf(body["code"]);
   if (code === undefined || body["type"] !== `urn:fenceline:problem:${code}`) return undefined;
+  const detail = textOf(body["detail"]) ?? textOf(body["title"]) ?? code;
+  if (code === "invalid_request" && detail.startsWith("unknown field key:"))
+    return {
+      code,
+      detail: "the coordinator predates keys: upgrade Fenceline on all replicas",
+      outdated: true,
+    };
   return {
     code,
-    detail: textOf(body["detail"]) ?? textOf(body["title"]) ?? code,
+    detail,
     holder: textOf(body["holder"]),
     holderName: textOf(body["holderName"]),
     ahead: countOf(body["aheadOnThisReplica"]),
