@@ -116,4 +116,9 @@ export const taskResponse = z.object({
 });
 export type TaskStateResponse = z.infer<typeof taskResponse>;
 
+export const openResponse = taskResponse.extend({
+  uid: z.string().describe("UID of the FencedTask. It differs when a name is used again."),
+  ttlSecondsAfterFinished: z.int().optional().describe("The task's `spec.ttlSecondsAfterFinished`, if set."),
+});
+
 export const taskPath = (namespace: string, name: string) => `/v1/namespaces/${namespace}/tasks/${name}`;

@@ -20,6 +20,7 @@ import {
   saveCheckpointSql,
 } from "./fence-statements.ts";
 import {
+  executeIn,
   type TransactionLibrary,
   libraryOf,
   literal,
@@ -213,11 +214,9 @@ export const readCheckpoint = async <Checkpoint = unknown>(
 ): Promise<Checkpoint | undefined> => {
   const { scope, token, lost } = checkFence(fence);
   const text = `select fenceline.read_checkpoint(${literal(scope)}, ${token}, ${literal(name)})::text as value`;
-  const execute =
-    libraryOf(database)?.execute ?? ((client: object, text: string) => (client as PoolClient).query(text));
   const read = async (transaction: object): Promise<unknown> => {
     lost?.throwIfAborted();
-    return execute(transaction, text);
+    return executeIn(database, transaction, text);
   };
   // No fence is passed, because read_checkpoint checks the token itself.
   const result = await withFence(database, [], read, { isolation: "read committed" });

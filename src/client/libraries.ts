@@ -9,6 +9,7 @@
  * | Postgres.js | `begin(work)` | `transaction.unsafe(text)` |
  * | Drizzle and compatible libraries | `transaction(work)` | `transaction.execute(text)` |
  */
+import type { PoolClient } from "pg";
 import type { ClientBase } from "pg";
 
 type Work<Transaction> = (transaction: Transaction) => Promise<never>;
@@ -97,4 +98,10 @@ export const libraryOf = (database: object): TransactionLibrary | undefined => {
         : call(database, method, work),
     execute: executorOf(database) ?? executeOnTransaction,
   };
+};
+
+/** Runs a statement in a transaction of `database`, which belongs to pg or to a supported library. */
+export const executeIn = async (database: object, transaction: object, text: string): Promise<unknown> => {
+  const library = libraryOf(database);
+  return library === undefined ? (transaction as PoolClient).query(text) : library.execute(transaction, text);
 };

@@ -1,7 +1,19 @@
-/** Named transactions that commit once per task, each together with its own checkpoint. */
+/**
+ * Named transactions that commit once per task, each together with its record in `fenceline.checkpoint`.
+ *
+ * | record | step |
+ * | --- | --- |
+ * | none, or expired | runs |
+ * | of this task | is skipped |
+ * | of an earlier task with this name | throws: skipping could lose new work, and running could repeat old work |
+ */
 import type { Pool, PoolClient } from "pg";
+import { messageOf } from "../core/message.ts";
+import type { OpenedTask } from "../holder/task-client.ts";
+import { TaskError } from "./errors.ts";
+import { checkFence } from "./fence-statements.ts";
 import { CommitUnknown, type Fence, type FenceOptions, readCheckpoint, withFence } from "./fence.ts";
-import type { TransactionOf } from "./libraries.ts";
+import { executeIn, literal, type TransactionOf } from "./libraries.ts";
 
 type StepOptions = Pick<FenceOptions, "isolation" | "attempts">;
 
@@ -20,10 +32,34 @@ export interface RunStep {
   ): Promise<void>;
 }
 
-/** `task` is the name of the FencedTask. */
-export const makeRunStep = (task: string, fence: Fence): RunStep => {
+/** `task` is `namespace/name`. */
+export const makeTaskSteps = (task: string, { uid, ttlSeconds }: OpenedTask, fence: Fence) => {
   const used = new Set<string>();
-  return async (
+  const databases = new Set<object>();
+
+  const expire = (database: object, seconds: number | undefined) => {
+    const { scope, token } = checkFence(fence);
+    const text = `select fenceline.expire_steps(${literal(scope)}, ${token}, ${literal(uid)}, ${seconds ?? "null"})::text`;
+    return withFence(database, [], (transaction: object) => executeIn(database, transaction, text), {
+      isolation: "read committed",
+    });
+  };
+
+  const isRecorded = async (database: object, name: string): Promise<boolean> => {
+    const read = () => readCheckpoint<{ fencedTask?: string }>(database, fence, name);
+    const record = await read();
+    if (record === undefined) return false;
+    if (record?.fencedTask === uid) return true;
+    await expire(database, undefined);
+    if ((await read()) === undefined) return false;
+    throw new TaskError(
+      task,
+      "task_id_reused",
+      `an earlier task with this ID committed ${JSON.stringify(name)}: use a new ID, or delete that row from fenceline.checkpoint to repeat the step`,
+    );
+  };
+
+  const step: RunStep = async (
     database: object,
     name: string,
     work: (transaction: never) => PromiseLike<unknown>,
@@ -36,18 +72,34 @@ export const makeRunStep = (task: string, fence: Fence): RunStep => {
         `task ${task}: step ${JSON.stringify(name)} is used twice and would be skipped: give each step its own name`,
       );
     used.add(name);
-    const checkpointName = `task/${task}/${name}`;
-    const isDone = async () => (await readCheckpoint(database, fence, checkpointName)) !== undefined;
+    databases.add(database);
+    const checkpointName = `task/${task.slice(task.indexOf("/") + 1)}/${name}`;
+    const isDone = () => isRecorded(database, checkpointName);
     try {
       if (await isDone()) return;
-      await withFence(database, fence, work, { ...options, checkpoint: true, checkpointName }).catch(
-        async (error: unknown) => {
-          if (!(error instanceof CommitUnknown) || !(await isDone())) throw error;
-        },
-      );
+      await withFence(database, fence, work, {
+        ...options,
+        checkpoint: { fencedTask: uid },
+        checkpointName,
+      }).catch(async (error: unknown) => {
+        if (!(error instanceof CommitUnknown) || !(await isDone())) throw error;
+      });
     } catch (error) {
       used.delete(name);
       throw error;
     }
   };
+
+  /** Call once success is recorded. A failure only leaves records behind, so it does not fail the task. */
+  const startRetention = async (): Promise<void> => {
+    for (const database of databases)
+      await expire(database, ttlSeconds).catch((error: unknown) =>
+        process.emitWarning(
+          `task ${task} succeeded, but its step records will not expire: ${messageOf(error)}`,
+          "FencelineWarning",
+        ),
+      );
+  };
+
+  return { step, startRetention };
 };

@@ -34,11 +34,11 @@ import {
 import { HoldUnreachable, TaskError } from "./errors.ts";
 import type { Client } from "./holding.ts";
 import { fenceRefusal, StaleToken } from "./refusal.ts";
-import { makeRunStep, type RunStep } from "./task-steps.ts";
+import { makeTaskSteps, type RunStep } from "./task-steps.ts";
 
 /** Identifies a task and its lock. The settings apply only when the task is created. */
 export interface TaskDefinition extends LockRef {
-  /** Any text that is unique in the resource's namespace, such as `report-2026-12-01`. Never reuse it for other work. */
+  /** Any text that is unique in the resource's namespace, such as `report-2026-12-01`. */
   id: string;
   /** The task fails after this many attempts have thrown. Default: 3. */
   maxAttempts?: number;
@@ -122,10 +122,11 @@ interface ProgramAttempt {
   task: string;
   holding: Holding;
   held: HeldBody;
+  step: RunStep;
 }
 
 const makeTaskRun = <Checkpoint>(
-  { tasks, task, holding, held }: ProgramAttempt,
+  { tasks, task, holding, held, step }: ProgramAttempt,
   last: TaskCheckpoint | undefined,
 ) => {
   const { resource, key, token, guarantee, openEffects, lost } = holding;
@@ -155,7 +156,7 @@ const makeTaskRun = <Checkpoint>(
       const reply = await saving;
       if (reply.kind !== "ok") throw toError(task, holding, reply);
     },
-    step: makeRunStep(task.slice(task.indexOf("/") + 1), holding),
+    step,
   };
   return { run, flush: () => pending };
 };
@@ -229,7 +230,11 @@ export const runTask = async <Result, Checkpoint = unknown>(
     throw toError(task, holding, begun);
   }
 
-  const { run, flush } = makeTaskRun<Checkpoint>({ tasks, task, holding, held }, begun.value.checkpoint);
+  const { step, startRetention } = makeTaskSteps(task, opened.value, holding);
+  const { run, flush } = makeTaskRun<Checkpoint>(
+    { tasks, task, holding, held, step },
+    begun.value.checkpoint,
+  );
   const leases = { acquisitions: [acquisition], holdings: [holding], signal };
   const [outcome] = await Promise.allSettled([startWork(leases, (stop) => work(run, stop))]);
   const end = classifyEnd(outcome, holding, signal);
@@ -237,6 +242,7 @@ export const runTask = async <Result, Checkpoint = unknown>(
   await flush();
   const report = () => tasks.end(task, { ...held, ...end }, lost.aborted ? releaseMs : acquireResponseMs);
   const ended = await retry(Infinity, report, lost, signal);
+  if (ended.kind === "ok" && ended.value.state === "Succeeded") await startRetention();
   await leave(ended);
 
   if (loss instanceof HoldLost)

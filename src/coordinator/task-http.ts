@@ -164,7 +164,8 @@ export const addTaskRoutes = (
     const who = await authenticateRequest(auth, request);
     const body = parseRequestBody(api.openRequest, request);
     const object = await openTask({ auth, client, namespaces }, who, parseResourceParams(request), body);
-    return toResponse(object, loadTask(object));
+    const { ttlSecondsAfterFinished } = object.spec;
+    return { ...toResponse(object, loadTask(object)), uid: object.metadata.uid, ttlSecondsAfterFinished };
   });
 
   app.post(`${path}/begin`, logRejections("begin"), async (request) => {

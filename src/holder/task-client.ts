@@ -22,6 +22,11 @@ export interface TaskSeen {
   checkpoint?: TaskCheckpoint;
 }
 
+export interface OpenedTask extends TaskSeen {
+  uid: string;
+  ttlSeconds: number | undefined;
+}
+
 interface BeginResult {
   checkpoint?: TaskCheckpoint;
 }
@@ -52,6 +57,13 @@ const parseTaskSnapshot = (body: unknown): TaskSeen | undefined => {
     : undefined;
 };
 
+const parseOpenedTask = (body: unknown): OpenedTask | undefined => {
+  const { uid, ttlSecondsAfterFinished: ttl } = fieldsOf(body);
+  const task = parseTaskSnapshot(body);
+  if (task === undefined || typeof uid !== "string") return undefined;
+  return { ...task, uid, ttlSeconds: typeof ttl === "number" ? ttl : undefined };
+};
+
 const parseBeginResult = (body: unknown) => {
   const { id, checkpoint } = fieldsOf(body);
   return typeof id === "string" ? withCheckpoint(checkpoint) : undefined;
@@ -77,7 +89,7 @@ export const makeTaskClient = (deps: ClientDeps) => ({
     body: { resource: string; key: string | undefined },
     timeoutMs: number,
     signal?: AbortSignal,
-  ) => call(deps, taskPath(task, "/open"), parseTaskSnapshot, { body, timeoutMs, signal }),
+  ) => call(deps, taskPath(task, "/open"), parseOpenedTask, { body, timeoutMs, signal }),
   read: (task: string, timeoutMs: number, signal?: AbortSignal) =>
     call(deps, taskPath(task), parseTaskSnapshot, { timeoutMs, signal }),
   /** Work on the task must not start until this succeeds. `id` is the name of the Job, if any. */

@@ -216,7 +216,7 @@ const calls: Call[] = [
     line: `POST ${task}/open`,
     needs: "the verb `acquire` on the resource, and `create-task` if the task does not exist",
     request: tasks.openRequest,
-    answer: tasks.taskResponse,
+    answer: tasks.openResponse,
   },
   {
     title: "Begin an attempt at a task",

@@ -103,7 +103,7 @@ export const migrations: readonly Migration[] = [
       statement(5, "judge_key", "judge_key_slowly", "judge_truncate", "probe_keys"),
       statement(5, "check_key_column", "set_key_column", "guard_keys", "in_scope", "key_privileges"),
       statement(5, "save_checkpoint", "checkpoints", "effects", "take_decisions"),
-      statement(5, "read_checkpoint", "effect_write"),
+      statement(5, "read_checkpoint", "effect_write", "expire_steps", "step_privileges"),
       statement(5, "expected_triggers", "policy_privileges"),
       statement(5, "trigger_changes", "detached_triggers", "probe_write", "guard_privileges"),
       statement(5, "register", "unregister", "guard", "unguard", "probe"),

@@ -11,6 +11,7 @@ import {
   type Client,
   connect,
   partitionKey,
+  readCheckpoint,
   runTask,
   withFence,
 } from "../../../src/client/index.ts";
@@ -130,6 +131,38 @@ test("keeps the steps of tasks apart, repeats a failed step and rejects a reused
       await expect(step("select")).rejects.toThrow("is used twice");
     });
   expect(await readRows("shared")).toMatchObject([{ step: "monday" }, { step: "tuesday" }]);
+});
+
+test("expires the steps of succeeded tasks, and never skips a step for an earlier task with the same ID", async () => {
+  const lock = { resource: "shop/orders", key: "reused" };
+  const earlier = {
+    expired: { expires: 1 },
+    retained: { expires: 2 ** 40 },
+    unfinished: {},
+    other: { expires: 1 },
+  };
+  const holding = await acquire(client, lock.resource, { key: lock.key });
+  for (const [id, record] of Object.entries(earlier))
+    await withFence(pool, holding, async () => {}, {
+      checkpointName: `task/${id}/write`,
+      checkpoint: { fencedTask: "deleted", ...record },
+    });
+  await holding.release();
+  const run = (id: string) =>
+    runTask(client, { ...lock, id }, (task) =>
+      task.step(pool, "write", (transaction) =>
+        transaction.query("insert into orders values ('reused', $1)", [id]),
+      ),
+    );
+  expect(await run("expired")).toMatchObject({ status: "completed" });
+  for (const id of ["retained", "unfinished"])
+    await expect(run(id)).rejects.toMatchObject({ code: "task_id_reused" });
+  expect(await readRows("reused")).toMatchObject([{ step: "expired" }]);
+  await using reader = await acquire(client, lock.resource, { key: lock.key });
+  expect(await readCheckpoint(pool, reader, "task/expired/write")).toMatchObject({
+    expires: expect.any(Number),
+  });
+  expect(await readCheckpoint(pool, reader, "task/other/write")).toBeUndefined();
 });
 
 test("counts a committed step as progress of a failed attempt", async () => {
