@@ -77,6 +77,7 @@ it.for(steps)(
     await released.stop();
 
     await awaitStore(target);
+    expect(await world.condition(resource, "TokensConsistent")).toMatchObject({ status: "True" });
     barrier.heal();
     await load.expectProgress();
     await world.cluster.kubectl(["delete", "fr/orders", "-n", namespace]);
