@@ -46,6 +46,7 @@ describe("the probe", () => {
 
   test.each([
     ["head-writer", "workers can overwrite"],
+    ["sibling-writer", "workers can write objects"],
     ["head-deleter", "workers can delete objects"],
     ["version-deleter", "workers can delete object versions"],
     ["unknown", "cannot upload"],

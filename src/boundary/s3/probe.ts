@@ -101,6 +101,9 @@ const checkWorker = async (
   if (uploaded === undefined) throw inconclusive(run);
   if (!(await isDenied(worker.put(headKey, "{}", wrongEtag, signal))))
     return `workers can overwrite ${bucket.url(headKey)}: allow them s3:PutObject only under data/`;
+  // A store can deny If-Match for lack of s3:GetObject, yet accept a plain PUT. If-None-Match needs no read access.
+  if (!(await isDenied(write({ ...run, bucket: worker }, null))))
+    return `workers can write objects in ${bucket.url("")}: allow them s3:PutObject only under data/`;
   if (!(await isDenied(worker.remove({ key }, signal).then(track))))
     return `workers can delete objects in ${bucket.url("")}: allow them s3:DeleteObject at most under data/`;
   for (const version of [{ key: headKey, versionId }, uploaded])

@@ -32,6 +32,7 @@ const policies = {
   fenceline: policy([[...reading, ...uploading, ...deleting, ...listing], everything], [listing, bucket]),
   worker: policy([reading, everything], [uploading, data], [["ListBucket"], bucket]),
   "head-writer": policy([uploading, everything]),
+  "sibling-writer": policy([uploading, data], [uploading, `${bucket}/*/probe-*`]),
   "head-deleter": policy([uploading, data], [["DeleteObject"], everything]),
   "version-deleter": policy([[...uploading, ...deleting], data]),
 };
