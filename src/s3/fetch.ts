@@ -112,7 +112,9 @@ export const fetchInto = async (
       await discard(target, snapshot);
       if (isSuperseded)
         throw new Error(`another fetch into ${target} has started: run one at a time`, { cause: error });
-      if (!(error instanceof BucketError) || error.status !== 404 || restarts === maxRestarts) throw error;
+      // A reader that may not list the bucket can get 403 for a missing object.
+      const isGone = error instanceof BucketError && (error.status === 404 || error.status === 403);
+      if (!isGone || restarts === maxRestarts) throw error;
       head = await readPublished(bucket, options.signal);
       if (layout.versionOf(head) === version) throw error;
     }
