@@ -15,6 +15,7 @@ import { makeHttpClient } from "../../src/runtime/http/client.ts";
 import { fenceline } from "../unit/cli/fenceline.ts";
 import {
   headWrite,
+  isLongRun,
   makePrefix,
   makeTree,
   resource,
@@ -92,7 +93,7 @@ test("reports success without publishing again when the coordinator's response i
   expect(await read()).toEqual({ owner: "B" });
 });
 
-test.each(["request", "answer"] as const)(
+test.each<"request" | "answer">(isLongRun ? ["request", "answer"] : ["request"])(
   "fences the previous holder when the coordinator is killed with the grant's %s in flight",
   async (at) => {
     const proxy = await startProxy();

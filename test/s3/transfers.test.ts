@@ -13,6 +13,7 @@ import {
 } from "../../src/client/s3.ts";
 import {
   admin,
+  isLongRun,
   makeTree,
   openBoundary,
   readCurrent,
@@ -79,17 +80,18 @@ describe("a program", () => {
     expect(await read()).toEqual({ older: "b", c: "c", d: "d" });
   });
 
-  test("publishes and prunes more files than one listing returns", async () => {
-    const { holding, hold, options, read } = await start();
-    // SeaweedFS skips some of these names between the pages of a version listing.
-    const names = Array.from({ length: 1030 }, (_, index) => `part${["/", "-", "/x/"][index % 3]}${index}`);
-    const directory = await makeTree(Object.fromEntries(names.map((name) => [name, "x"])));
-    expect(await publishDirectory(holding, directory, options)).toMatchObject({ files: 1030 });
-    await holding.release();
-    await publishDirectory(await hold(), await makeTree({ a: "a" }), options);
-    expect(await pruneUploads(resource, options)).toEqual({ objects: 1030, bytes: 1030 });
-    expect(await read()).toEqual({ a: "a" });
-  }, 300_000);
+  if (isLongRun)
+    test("publishes and prunes more files than one listing returns", async () => {
+      const { holding, hold, options, read } = await start();
+      // SeaweedFS skips some of these names between the pages of a version listing.
+      const names = Array.from({ length: 1030 }, (_, index) => `part${["/", "-", "/x/"][index % 3]}${index}`);
+      const directory = await makeTree(Object.fromEntries(names.map((name) => [name, "x"])));
+      expect(await publishDirectory(holding, directory, options)).toMatchObject({ files: 1030 });
+      await holding.release();
+      await publishDirectory(await hold(), await makeTree({ a: "a" }), options);
+      expect(await pruneUploads(resource, options)).toEqual({ objects: 1030, bytes: 1030 });
+      expect(await read()).toEqual({ a: "a" });
+    }, 300_000);
 
   test("publishes nothing from an invalid or changing directory", async () => {
     const { holding, options, read } = await start();

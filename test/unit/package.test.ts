@@ -143,6 +143,13 @@ describe("the tarball", { timeout: 120_000 }, () => {
       expect((await run(node, ["--eval", script], { cwd: project })).stdout).toBe("true fenceline\n");
   });
 
+  it("loads fenceline/s3 on Node 22, as an ES module and as CommonJS", async () => {
+    const script = `import("fenceline/s3").then(({ fetchPublished }) =>
+      console.log(typeof fetchPublished, typeof require("fenceline/s3").fetchPublished))`;
+    const args = ["--no-experimental-require-module", "--eval", script];
+    expect((await run(consumerTool("node"), args, { cwd: project })).stdout).toBe("function function\n");
+  });
+
   it("keeps pino and the server libraries out of the root export", async () => {
     const flags = ["--bundle", "--platform=node", "--outfile=root.cjs", "--metafile=root.json"];
     await run(consumerTool("esbuild"), ["fenceline", ...flags], { cwd: project });
@@ -196,7 +203,9 @@ test("rejects a paused worker", async () => {
     expect(components.filter(({ licenses }: Component) => licenses[0]?.license.name === "unknown")).toEqual(
       [],
     );
-    expect(components[0].licenses[0].license.text.content).toContain("MIT");
+    const licenseOf = (name: string) => components[names.indexOf(name)].licenses[0].license.text.content;
+    expect(licenseOf("fastify")).toContain("MIT");
+    expect(licenseOf("@aws-sdk/nested-clients")).toContain("Apache License");
     const notices = await readFile(file("dist/THIRD-PARTY-NOTICES.txt"), "utf8");
     expect(names.filter((name: string) => !notices.includes(`=\n${name} `))).toEqual([]);
     // This license is only in the package's README.
