@@ -242,7 +242,8 @@ export const runTask = async <Result, Checkpoint = unknown>(
   await flush();
   const report = () => tasks.end(task, { ...held, ...end }, lost.aborted ? releaseMs : acquireResponseMs);
   const ended = await retry(Infinity, report, lost, signal);
-  if (ended.kind === "ok" && ended.value.state === "Succeeded") await startRetention();
+  if (end.outcome === "Succeeded" && ended.kind === "ok" && ended.value.state === "Succeeded")
+    await startRetention();
   await leave(ended);
 
   if (loss instanceof HoldLost)
