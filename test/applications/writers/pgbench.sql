@@ -1,0 +1,2 @@
+insert into entries (writer) values ('old');
+\sleep 100 ms

@@ -1,0 +1,1 @@
+insert into entries (writer) values ('old') \watch 0.1
