@@ -95,6 +95,7 @@ const values: Record<string, ValueCase> = {
     { SERVED: ["configmaps", "deployments.apps"] },
     /\["apps"\]\s+resources: \["deployments"\]\s+verbs: \[get, patch\]/,
   ],
+  "s3.allowedEndpoints": [["https://s3.example"], "https://s3.example"],
   replicas: [3, "replicas: 3"],
   port: [10_250, /listen: { port: 10250 }[^]*containerPort: 10250/],
   hostNetwork: [true, "hostNetwork: true"],
