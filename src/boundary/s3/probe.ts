@@ -143,11 +143,16 @@ export const makeProbe = (deps: HeadDeps, worker: Bucket | undefined) => {
       if (version !== undefined) written.push(version);
       return version;
     };
+    let bypass = storeFault;
     try {
-      return storeFault ?? (await check({ ...deps, signal, track, key: `probe-${random.uuid()}` }));
+      bypass ??= await check({ ...deps, signal, track, key: `probe-${random.uuid()}` });
+      return bypass;
     } finally {
       await within(clock, cleanupMs, undefined, async (signal) => {
         for (const version of written) await bucket.remove(version, signal);
+      }).catch((error: unknown) => {
+        // An inconclusive probe would keep the previous guarantee.
+        if (bypass === undefined) throw error;
       });
     }
   };
