@@ -127,7 +127,7 @@ export const guardedObjectPolicy = (ours: string): Policy => ({
     {
       name: "exempt",
       // The Deployment controller writes its revision annotation through the status subresource.
-      expression: `request.userInfo.username in ${list(collectors)} || variables.unguarding || (object == null ? variables.terminating : request.?subResource.orValue('') == 'status' || ${both(sameAnnotations, sameBody)})`,
+      expression: `request.userInfo.username in ${list(collectors)} || variables.unguarding || (object == null ? variables.terminating : request.?subResource.orValue('') == 'status' && ${same("metadata.?ownerReferences")} || ${both(sameAnnotations, sameBody)})`,
     },
   ],
   validations: [...tokenValidations, ...labelValidations(ours)],

@@ -176,6 +176,8 @@ test("status updates keep working, and labels copied to other objects guard noth
   };
   await status({ status: { conditions: [condition] } });
   expect(await failureOf(status({ metadata: { labels: null } }))).toContain("only Fenceline sets");
+  const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: "absent", uid: "absent" }];
+  expect(await failureOf(status({ metadata: { ownerReferences } }))).toContain("missing_fencing_token");
   const { boundary: restored } = await create("restored", "shop", {
     labels: (await read("service/front")).metadata.labels,
   });
