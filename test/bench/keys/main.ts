@@ -127,6 +127,7 @@ const waitForCleanup = () =>
 
 const loads: string[][] = [];
 const recordLoad = async (name: string, count: number, run: () => Promise<string>) => {
+  console.error(`${process.uptime().toFixed(0)} s: ${name}`);
   const before = await countWrites();
   const rate = await run();
   loads.push([name, String(count), rate, (((await countWrites()) - before) / count).toFixed(2)]);
