@@ -58,6 +58,7 @@ import { checkTaskProgress } from "./tasks.ts";
 import {
   clusterPermissions,
   installerPermissions,
+  isForTasks,
   watchedNamespacePermissions,
   systemPermissions,
 } from "./permissions.ts";
@@ -114,7 +115,7 @@ const checkRunners: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promis
   async FL006(cluster) {
     const installation = await cluster.installation();
     const { namespace, served, tasks } = installation;
-    const inServed = watchedNamespacePermissions.filter(({ group }) => tasks || group !== "batch");
+    const inServed = watchedNamespacePermissions.filter((permission) => tasks || !isForTasks(permission));
     const scopes = served.length === 0 ? [undefined] : served;
     const permissions = [
       ...clusterPermissions,

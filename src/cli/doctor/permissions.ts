@@ -25,16 +25,21 @@ export const clusterPermissions = expandRules([
 
 /** Required in each watched namespace. */
 export const watchedNamespacePermissions = expandRules([
-  ["coordination.k8s.io", ["leases"], ["get", "list", "watch", "create", "update"]],
+  ["coordination.k8s.io", ["leases"], ["get", "list", "watch", "create", "update", "delete"]],
   [group, ["fencedresources", "fencedtasks"], ["get", "list", "watch", "patch"]],
   [group, ["fencedresources/status", "fencedtasks/status"], ["update", "patch"]],
   ["events.k8s.io", ["events"], ["create", "patch"]],
   ["", ["limitranges"], ["list", "watch"]],
   ["", ["pods"], ["get", "list", "watch"]],
   ["batch", ["jobs"], ["get", "list", "watch", "create", "patch", "delete"]],
+  [group, ["fencedtasks"], ["create", "delete"]],
   ["", ["configmaps"], ["get", "list", "watch", "patch"], caConfigMapName],
   ["", ["configmaps"], ["create"]],
 ]);
+
+/** Whether the chart grants this permission only if tasks are enabled. */
+export const isForTasks = ({ resource, verb }: Permission): boolean =>
+  resource === "jobs" || (resource === "fencedtasks" && (verb === "create" || verb === "delete"));
 
 /** Required in the installation's namespace. */
 export const systemPermissions = expandRules([
