@@ -54,6 +54,8 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     seen.access,
     boundary.findings,
   );
+  // Without reading the mark again, the next reconcile would find the sequence consistent.
+  if (sequence.trouble?.reason === "ImplausibleMark") memory.boundaryChanged = true;
   const findings: Findings = {
     invalid: timingProblem(resource),
     suspended: resource.suspended,

@@ -199,6 +199,7 @@ describe("a high-water mark", () => {
       async () => (await world.condition("TokensConsistent"))?.reason === "ImplausibleMark",
       90_000,
     );
+    await world.clock.advance(5_000);
     expect((await world.condition("TokensConsistent"))?.message).toContain((2n ** 40n).toString());
     await world.apply({ tokens: { floor: (2n ** 40n).toString() } });
     await world.ready(60_000);
