@@ -31,6 +31,7 @@ const env = {
 describe("the agent's environment", () => {
   it("applies defaults, and sorts and deduplicates resources", () => {
     expect(readAgentConfig(env)).toEqual({
+      connectionTokens: false,
       server: "https://fenceline.fenceline-system.svc:8443",
       namespace: "shop",
       resources: ["orders", "stock"],
@@ -117,6 +118,8 @@ describe("the agent's public names", () => {
     expect(startedPath("app")).toBe("/started/app");
     expect([appDir, stateDir]).toEqual(["/var/run/fenceline", "/var/lib/fenceline"]);
     expect(appEnv).toEqual({
+      connectionVariables: "FENCELINE_CONNECTION_VARIABLES",
+      key: "FENCELINE_KEY",
       dir: "FENCELINE_DIR",
       agentUrl: "FENCELINE_AGENT_URL",
       gatewayUrl: "FENCELINE_GATEWAY_URL",

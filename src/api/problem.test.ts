@@ -36,6 +36,7 @@ test("every code keeps its released HTTP status", () => {
     task_ended: 409,
     task_undecided: 409,
     checkpoint_out_of_order: 409,
+    version_conflict: 409,
     redirect_blocked: 502,
     upstream_unavailable: 503,
   });

@@ -8,7 +8,7 @@ import type { Resource, World } from "./support.ts";
 
 export const eventually = { timeout: 90_000, interval: 250 };
 
-export const createMovableResource = async (world: World, durationSeconds: number) => {
+export const createMovableResource = async (world: World, durationSeconds: number, keys?: object) => {
   const namespace = await world.cluster.namespace("moving");
   const resource: Resource = `${namespace}/orders`;
   const setStore = (store: StoreName) =>
@@ -16,7 +16,7 @@ export const createMovableResource = async (world: World, durationSeconds: numbe
       apiVersion: "fenceline.dev/v1alpha1",
       kind: "FencedResource",
       metadata: { name: "orders", namespace },
-      spec: { lease: { durationSeconds }, tokens: { store, reserve: 1 } },
+      spec: { lease: { durationSeconds }, tokens: { store, reserve: 1 }, keys },
     });
   const awaitStore = (store: StoreName) =>
     expect.poll(async () => (await world.status(resource)).tokens?.store, eventually).toBe(store);
@@ -26,13 +26,15 @@ export const createMovableResource = async (world: World, durationSeconds: numbe
 };
 
 /** Acquires and releases through each of `callers` in turn, until disposed. */
-export const startLoad = (resource: Resource, callers: readonly Caller[]) => {
+export const startLoad = (resource: Resource, callers: readonly Caller[], newKeys = false) => {
   const tokens: bigint[] = [];
   const stop = new AbortController();
   const running = (async () => {
     for (let turn = 0; !stop.signal.aborted; turn += 1) {
       const caller = callers[turn % callers.length];
-      const response = await caller?.acquire(resource, { attempt: randomUUID() }).catch(() => undefined);
+      const response = await caller
+        ?.acquire(resource, { attempt: randomUUID(), ...(newKeys && { key: String(turn) }) })
+        .catch(() => undefined);
       if (response?.status === 200) {
         tokens.push(BigInt(heldBy(response).token));
         await caller?.release(resource, heldBy(response)).catch(() => undefined);

@@ -160,4 +160,16 @@ describe("changing the token store", { timeout: 150_000 }, () => {
     await load.expectProgress();
     expect(await ceiling(resource)).toBe(final);
   });
+
+  it("gives new keys, whose Leases record no earlier token, increasing tokens", async () => {
+    const { resource, namespace, setStore, awaitStore } = await createMovableResource(world, 600, {});
+    await using load = startLoad(resource, [await world.caller(namespace)], true);
+    await load.expectProgress();
+    for (const store of stores.toReversed()) {
+      await setStore(store);
+      await awaitStore(store);
+      await load.expectProgress();
+    }
+    expect(await world.condition(resource, "TokensConsistent")).toMatchObject({ status: "True" });
+  });
 });

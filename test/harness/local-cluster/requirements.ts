@@ -168,7 +168,7 @@ export const missing = async (purpose: Purpose): Promise<Missing[]> => {
     ];
   if (purpose === "s3") return [...missingPrograms("s3"), ...missingMicromamba()];
   const withNodes = purpose === "nodes" || purpose === "e2e";
-  const builds = purpose !== "api" || chooseCluster(process.env).kind === "build";
+  const builds = withNodes || chooseCluster(process.env).kind === "build" || purpose === "cluster";
   return [
     ...missingPrograms("api"),
     ...(builds ? await missingBuilder() : []),
