@@ -35,6 +35,7 @@ export interface RunStep {
 /** `task` is `namespace/name`. */
 export const makeTaskSteps = (task: string, { uid, ttlSeconds }: OpenedTask, fence: Fence) => {
   const used = new Set<string>();
+  const running = new Set<string>();
   const databases = new Set<object>();
 
   const expire = (database: object, seconds: number | undefined) => {
@@ -65,6 +66,8 @@ export const makeTaskSteps = (task: string, { uid, ttlSeconds }: OpenedTask, fen
     work: (transaction: never) => PromiseLike<unknown>,
     options?: StepOptions,
   ) => {
+    if (typeof work !== "function")
+      throw new TypeError(`task ${task}: pass a database, a name and a function to step`);
     if (typeof name !== "string" || !/^[^\p{Cc}\p{Cs}]{1,128}$/u.test(name))
       throw new TypeError(`task ${task}: the name of a step must have 1 to 128 characters, on one line`);
     if (used.has(name))
@@ -72,6 +75,7 @@ export const makeTaskSteps = (task: string, { uid, ttlSeconds }: OpenedTask, fen
         `task ${task}: step ${JSON.stringify(name)} is used twice and would be skipped: give each step its own name`,
       );
     used.add(name);
+    running.add(name);
     databases.add(database);
     const checkpointName = `task/${task.slice(task.indexOf("/") + 1)}/${name}`;
     const isDone = () => isRecorded(database, checkpointName);
@@ -87,7 +91,18 @@ export const makeTaskSteps = (task: string, { uid, ttlSeconds }: OpenedTask, fen
     } catch (error) {
       used.delete(name);
       throw error;
+    } finally {
+      running.delete(name);
     }
+  };
+
+  /** @throws if a step is running. It could still fail, and a task that has succeeded would never repeat it. */
+  const checkSettled = (): void => {
+    const [name] = running;
+    if (name !== undefined)
+      throw new TypeError(
+        `task ${task}: the callback returned while step ${JSON.stringify(name)} was running: await every step`,
+      );
   };
 
   /** Call once success is recorded. A failure only leaves records behind, so it does not fail the task. */
@@ -101,5 +116,5 @@ export const makeTaskSteps = (task: string, { uid, ttlSeconds }: OpenedTask, fen
       );
   };
 
-  return { step, startRetention };
+  return { step, checkSettled, startRetention };
 };

@@ -230,13 +230,19 @@ export const runTask = async <Result, Checkpoint = unknown>(
     throw toError(task, holding, begun);
   }
 
-  const { step, startRetention } = makeTaskSteps(task, opened.value, holding);
+  const { step, checkSettled, startRetention } = makeTaskSteps(task, opened.value, holding);
   const { run, flush } = makeTaskRun<Checkpoint>(
     { tasks, task, holding, held, step },
     begun.value.checkpoint,
   );
   const leases = { acquisitions: [acquisition], holdings: [holding], signal };
-  const [outcome] = await Promise.allSettled([startWork(leases, (stop) => work(run, stop))]);
+  const [outcome] = await Promise.allSettled([
+    startWork(leases, async (stop) => {
+      const value = await work(run, stop);
+      checkSettled();
+      return value;
+    }),
+  ]);
   const end = classifyEnd(outcome, holding, signal);
   const loss: unknown = lost.reason;
   await flush();

@@ -133,6 +133,23 @@ test("keeps the steps of tasks apart, repeats a failed step and rejects a reused
   expect(await readRows("shared")).toMatchObject([{ step: "monday" }, { step: "tuesday" }]);
 });
 
+test("fails an attempt that does not await a step, so that a retry runs the step", async () => {
+  const definition = { resource: "shop/orders", key: "unawaited", id: "unawaited" };
+  let forgotten: Promise<unknown> | undefined;
+  const attempt = runTask(client, definition, async (task) => {
+    await expect(Reflect.apply(task.step, task, ["write", () => {}])).rejects.toThrow("pass a database");
+    forgotten = task.step(pool, "write", (transaction) => transaction.query("select 1 / 0")).catch(String);
+  });
+  await expect(attempt).rejects.toThrow('step "write" was running');
+  await forgotten;
+  await runTask(client, definition, (task) =>
+    task.step(pool, "write", (transaction) =>
+      transaction.query("insert into orders values ('unawaited', 'retry')"),
+    ),
+  );
+  expect(await readRows("unawaited")).toMatchObject([{ step: "retry" }]);
+});
+
 test("expires the steps of succeeded tasks, and never skips a step for an earlier task with the same ID", async () => {
   const lock = { resource: "shop/orders", key: "reused" };
   const earlier = {
