@@ -105,6 +105,17 @@ export const makeCleanup = (deps: {
   const recorded = new Map<string, RecordedDatabase>();
   const managed = new Set<string>();
 
+  // High-water marks are never lowered. Without an issuer, the next run or a cluster continues above them.
+  const releaseMarks = [
+    sql`update fenceline.mark set issuer = null, home = null where issuer = ${issuer}`,
+    sql`delete from fenceline.sequence where issuer = ${issuer}`,
+  ].join("; ");
+
+  const describeRepair = ({ installs }: RecordedDatabase): string =>
+    installs
+      ? "run fenceline guard remove there as an administrator"
+      : `pass an administrator's URL with --database-url-file next time. To let a cluster or another fenceline dev grant tokens, run there as an administrator: ${releaseMarks}`;
+
   const record = async (use: DatabaseUse): Promise<void> => {
     if (exempt(use.where)) return;
     const before = recorded.has(use.where) ? undefined : await withLogin(use.login, clock, readGuards);
@@ -147,10 +158,7 @@ export const makeCleanup = (deps: {
       else if (old !== undefined)
         await run(sql`select fenceline.configure(${resource}, ${old.mode}, ${old.advance})`);
     }
-    // High-water marks are never lowered. Without an issuer, the next run or a cluster continues above them.
-    if (ours.length > 0)
-      await run(sql`update fenceline.mark set issuer = null, home = null where issuer = ${issuer};
-        delete from fenceline.sequence where issuer = ${issuer}`);
+    if (ours.length > 0) await run(releaseMarks);
   };
 
   return {
@@ -182,12 +190,9 @@ export const makeCleanup = (deps: {
       const failures: string[] = [];
       for (const entry of [...recorded.values()].toReversed())
         await withLogin(entry.login, clock, (database) => restore(database, entry)).catch((error: unknown) =>
-          failures.push(messageOf(error)),
+          failures.push(`${messageOf(error)}; ${describeRepair(entry)}`),
         );
-      if (failures.length > 0)
-        throw new Error(
-          `database cleanup failed: ${failures.join("; ")}; run fenceline guard remove there as an administrator`,
-        );
+      if (failures.length > 0) throw new Error(`database cleanup failed: ${failures.join("; ")}`);
     },
   };
 };

@@ -82,7 +82,7 @@ const banner = (
   const { databaseUrlFile } = dev;
   const hold = (name: string): string => {
     const worker =
-      databaseUrlFile === undefined
+      dev.databases === undefined
         ? `sh -c 'while sleep 1; do ${command} dev write "by ${name}"; done'`
         : "YOUR-WORKER";
     return `${command} exec --resource ${resource} --label ${name} -- ${worker}`;

@@ -28,6 +28,8 @@ const startDev = async (flags: string[], stdin = "") => {
   if (found === undefined) throw new Error(run.stderr());
   const client = connect(found);
   return {
+    run,
+    client,
     banner: run.stdout(),
     readUrl: () => readFile(found.databaseUrlFile ?? "", "utf8"),
     acquire: (resource: string) => acquire(client, resource, { waitMs: 40_000 }),
@@ -120,6 +122,40 @@ test("restores the enforcement and connection tokens of an existing guard", { ti
   }
   expect(await insert()).toContain("missing_fencing_token");
   expect(await listTriggers()).toEqual(before);
+});
+
+test("prints the SQL that releases a guard if its only login is the issuer", { timeout }, async () => {
+  await using server = await startServer(inject("postgres"));
+  const query = (text: string) => server.admin((client) => client.query(text), "postgres");
+  await query("create table orders (id int)");
+  const url = server.url("postgres", "postgres");
+  const env = { HOME: home, FENCELINE_DATABASE_URL: url };
+  await cli(["guard", "install", "--table", "orders", "--resource", "shop/orders"], { env });
+  await query("create role orders_issuer login in role fenceline_issuer");
+  const manifest = manifests("orders", server.url("orders_issuer", "postgres")).replace(
+    /adminSecretRef.*manage: true,/,
+    "",
+  );
+  const flags = ["-n", "shop", "-f", "-"];
+
+  const first = await startDev(flags, manifest);
+  expect(first.banner).not.toContain("dev write");
+  await (await first.acquire("shop/orders")).release();
+  first.client.close();
+  first.run.child.kill("SIGINT");
+  await first.run.ended;
+  const repair = /as an administrator: ([^"]+)/.exec(first.run.stdout() + first.run.stderr())?.[1];
+  expect(repair).toBeDefined();
+  await query(repair ?? "");
+
+  const urlFile = path.join(home, "admin.url");
+  await writeFile(urlFile, url);
+  {
+    await using second = await startDev([...flags, "--database-url-file", urlFile], manifest);
+    await (await second.acquire("shop/orders")).release();
+  }
+  expect((await query("select issuer from fenceline.mark")).rows).toEqual([{ issuer: null }]);
+  await expect(query("insert into orders values (1)")).rejects.toThrow("missing_fencing_token");
 });
 
 test.each(["a new database", "data kept by a version that handed out the superuser"])(
