@@ -13,6 +13,7 @@ import {
 } from "../api/injection.ts";
 import { maxTaskNameLength } from "../api/fenced-task.ts";
 import { group, taskLabel } from "../api/names.ts";
+import { guardLabels, unguardedAnnotation } from "../api/object-guard.ts";
 import { optionsVariable, variableListHint, variableListPattern } from "../core/connection-tokens.ts";
 import { keyRequirement, maxKeyBytes } from "../core/lock-key.ts";
 import { knownProxies } from "../core/pod-roles.ts";
@@ -258,12 +259,15 @@ const rollout: Validation = {
   message: `its rollout will deadlock: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or ${podAnnotations.wait} to Start`,
 };
 
+/** Fenceline writes these on guarded objects, so they show no intent to inject the agent. */
+const guardKeys = list([...Object.values(guardLabels), unguardedAnnotation]);
+
 const warning = (apiGroup: string, plural: string, template: string, more: readonly Validation[]): Policy => {
   const places = ["object", template].flatMap((each) => [
     `${each}.?metadata.?labels`,
     `${each}.?metadata.?annotations`,
   ]);
-  const named = `[${places.join(", ")}].exists(each, each.orValue({}).exists(key, key.startsWith(${cel(`${group}/`)})))`;
+  const named = `[${places.join(", ")}].exists(each, each.orValue({}).exists(key, key.startsWith(${cel(`${group}/`)}) && !(key in ${guardKeys})))`;
   const optIn = `${template}.?metadata.?labels[?${cel(injectLabel)}].orValue(${named} ? ${missingLabel} : 'false')`;
   return {
     name: `warn-${plural}`,

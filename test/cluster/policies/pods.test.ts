@@ -246,6 +246,18 @@ describe("admission warnings for workloads", () => {
     expect(await getWarnings(kind, [], silent)).toBe("");
   });
 
+  test.each(Object.keys(kinds))("%s: does not warn about the metadata of a guarded object", async (kind) => {
+    const { spec } = template(kind.endsWith("Job") ? "Never" : "Always");
+    const plain = { template: { metadata: { labels: { app: "w" } }, spec } };
+    const labels = {
+      "fenceline.dev/guarded-by": "deploy",
+      "fenceline.dev/mark": "v1.1.0",
+      "fenceline.dev/guarded-uid": "copied",
+    };
+    const annotations = { "fenceline.dev/unguarded": "alice: incident 4711" };
+    expect(await getWarnings(kind, [], plain, [], { labels, annotations })).toBe("");
+  });
+
   test.each<[Record<string, string>, Spec?]>([
     [{ resources: "a,b,c,d,e,f,g,h,i" }],
     [{ resources: "Orders" }],

@@ -22,14 +22,14 @@ spec:
           - cronjobs
   matchConditions:
     - name: asks
-      expression: "object.spec.jobTemplate.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.jobTemplate.spec.template.?metadata.?labels, object.spec.jobTemplate.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/'))) ? '-' : 'false') != 'false'"
+      expression: "object.spec.jobTemplate.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.jobTemplate.spec.template.?metadata.?labels, object.spec.jobTemplate.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/') && !(key in ['fenceline.dev/guarded-by', 'fenceline.dev/mark', 'fenceline.dev/guarded-uid', 'fenceline.dev/unguarded']))) ? '-' : 'false') != 'false'"
     - name: person
       expression: "!request.userInfo.username.startsWith('system:serviceaccount:kube-system:')"
   variables:
     - name: template
       expression: object.spec.jobTemplate.spec.template
     - name: inject
-      expression: "object.spec.jobTemplate.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.jobTemplate.spec.template.?metadata.?labels, object.spec.jobTemplate.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/'))) ? '-' : 'false')"
+      expression: "object.spec.jobTemplate.spec.template.?metadata.?labels[?'fenceline.dev/inject'].orValue([object.?metadata.?labels, object.?metadata.?annotations, object.spec.jobTemplate.spec.template.?metadata.?labels, object.spec.jobTemplate.spec.template.?metadata.?annotations].exists(each, each.orValue({}).exists(key, key.startsWith('fenceline.dev/') && !(key in ['fenceline.dev/guarded-by', 'fenceline.dev/mark', 'fenceline.dev/guarded-uid', 'fenceline.dev/unguarded']))) ? '-' : 'false')"
     - name: resources
       expression: variables.template.?metadata.?annotations[?'fenceline.dev/resources'].orValue('').split(',').map(name, name.trim()).filter(name, name != '')
     - name: wait
