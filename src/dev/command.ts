@@ -57,7 +57,7 @@ interface BannerParts {
 }
 
 const banner = (
-  { found: dev, services }: Pick<Dev, "found" | "services">,
+  { found: dev, services, external }: Pick<Dev, "found" | "services" | "external">,
   { folder: directory, keep, postgres, resource, paint, command, elsewhere, namesCluster }: BannerParts,
 ): string => {
   const hasVolatileLedger = services.length > 0 && dev.databaseUrlFile === undefined;
@@ -82,7 +82,7 @@ const banner = (
   const { databaseUrlFile } = dev;
   const hold = (name: string): string => {
     const worker =
-      dev.databases === undefined
+      dev.databases === undefined && !external.includes(resource)
         ? `sh -c 'while sleep 1; do ${command} dev write "by ${name}"; done'`
         : "YOUR-WORKER";
     return `${command} exec --resource ${resource} --label ${name} -- ${worker}`;

@@ -71,6 +71,8 @@ export interface Dev {
   client: KubeClient;
   /** The `namespace/name` of each Gateway resource. */
   services: readonly string[];
+  /** The `namespace/name` of each declared resource whose boundary `dev write` cannot write to. */
+  external: readonly string[];
   onStop: Serving["onStop"];
   /** Stops the server and removes its files, except those in `keep`. */
   stop(): Promise<void>;
@@ -313,6 +315,9 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     scratch,
     client,
     services: [...services.keys()],
+    external: items
+      .filter(({ spec: { boundary } }) => boundary.type !== "None" && boundary.postgresql === undefined)
+      .map(({ metadata }) => keyOf(metadata)),
     onStop: serving.onStop,
     stop: () => serving.stop(),
   };

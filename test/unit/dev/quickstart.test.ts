@@ -57,3 +57,13 @@ test("the quickstart works as printed", { timeout: 300_000 }, async () => {
   await expect.poll(alice.output, slowly).toContain("stale_fencing_token");
   expect(alice.exitCode()).toBeNull();
 });
+
+test("the banner does not suggest dev write for an S3 resource", { timeout: 300_000 }, async () => {
+  const home = mkdtempSync(path.join(tmpdir(), "fenceline-banner-"));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  // Without the Secrets, no request is sent to the endpoint.
+  const manifest = "sed s/s3.example.com/127.0.0.1/ deploy/examples/s3.yaml";
+  await using server = openTerminal(`${manifest} | npx fenceline dev -f -`, home);
+  await expect.poll(server.output, slowly).toContain("dev pause alice");
+  expect(server.output()).toContain("--resource shop/reports --label alice -- YOUR-WORKER");
+});
