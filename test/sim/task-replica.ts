@@ -37,7 +37,9 @@ const makeRoutes = (deps: Omit<TaskApiDeps, "auth" | "namespaces">) => {
   });
   return async (identity: string, { path, body }: JsonRequest): Promise<JsonResponse> => {
     const [, , , of, , name, verb = ""] = path.split("/");
-    const request = { headers: { authorization: identity }, params: { namespace: of, name }, body };
+    // As on the wire, undefined fields disappear.
+    const received: unknown = JSON.parse(JSON.stringify(body ?? null));
+    const request = { headers: { authorization: identity }, params: { namespace: of, name }, body: received };
     try {
       return { status: 200, headers: {}, body: await handlers.get(verb)?.(request) };
     } catch (error) {

@@ -344,9 +344,7 @@ export const mutants: readonly Mutant[] = [
       commit,
       "const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);",
       `if (access.kind === "ready" && access.onGrant) await access.boundary.advance(block.token, me);
-  const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);
-  const written = await deps.leases.write(resource, known.lease, change);
-  switch`,
+  const change = grant(view, me, block, resource.durationSeconds, deps.clock.wall(), note);`,
     ),
   ),
   rule(

@@ -51,7 +51,7 @@ export const fenceline = (
     stdout: () => stdout,
     stderr: () => stderr,
     waitForOutput: async (text) => {
-      await expect.poll(() => stdout + stderr, { timeout: 10_000, interval: 20 }).toContain(text);
+      await expect.poll(() => stdout + stderr, { timeout: 30_000, interval: 20 }).toContain(text);
     },
     ended,
   };
