@@ -208,7 +208,7 @@ it.each<[string, string, () => string]>([
     "a webhook whose caBundle was lost",
     "FL008",
     () =>
-      `kubectl patch mutatingwebhookconfiguration inject.fenceline.dev --type=json -p '[{"op":"remove","path":"/webhooks/0/clientConfig/caBundle"}]'`,
+      `kubectl patch mutatingwebhookconfiguration inject.fenceline.dev --type=json -p '[{"op":"add","path":"/webhooks/0/clientConfig/caBundle","value":""}]'`,
   ],
   [
     "a resource that was left suspended",
@@ -228,7 +228,12 @@ it.each<[string, string, () => string]>([
 ])("%s: %s prints the command that fixes it", async (_, code, breakCommand) => {
   await shell(breakCommand());
   let found: CheckReport[] = [];
-  const find = async () => (found = await diagnoseWorker()).filter(({ result }) => result !== "unknown");
+  const find = async () => {
+    // The controller restores the caBundle by itself, sometimes before doctor has read it.
+    if (breakCommand().includes("caBundle")) await shell(breakCommand());
+    found = await diagnoseWorker();
+    return found.filter(({ result }) => result !== "unknown");
+  };
   await expect.poll(async () => (await find()).map((check) => check.code), within).toEqual([code]);
   await runHints(found);
   await expect.poll(diagnoseWorker, within).toEqual([]);

@@ -133,8 +133,12 @@ it("creates tasks only for workers that opt in, never with Jobs, and deletes the
   const patch = (change: object) =>
     kubectl("patch", "ft/import", "--type=merge", "-p", JSON.stringify({ spec: change }));
   await expect(patch({ key: "other" })).rejects.toThrow("cannot be changed");
-  const acquire = async (key: string) =>
-    heldBy(await worker.post(`${pathOf(resource)}/acquire`, { attempt: crypto.randomUUID(), key }));
+  const acquire = async (key: string) => {
+    const { attempt, token } = heldBy(
+      await worker.post(`${pathOf(resource)}/acquire`, { attempt: crypto.randomUUID(), key }),
+    );
+    return { attempt, token };
+  };
   expect(await worker.post(`${path}/begin`, await acquire("other"))).toMatchObject({
     body: { code: "lost" },
   });
