@@ -163,7 +163,7 @@ export const startController = async (
   const log: string[] = [];
   createInterface({ input: child.stderr }).on("line", (line) => log.push(line));
   const exited = once(child, "exit");
-  const serving = await until("the controller to serve", 30_000, () => {
+  const serving = await until("the controller to serve", 90_000, () => {
     if (child.exitCode !== null) throw new Error(`the controller exited during startup:\n${log.join("\n")}`);
     return log.find((line) => line.includes('"msg":"serving"'));
   });

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: { name: web }
 data:
-  writer: { { quote .Values.writer } }
+  writer: "{{ .Values.writer }}"
 ---
 apiVersion: apps/v1
 kind: Deployment
