@@ -14,7 +14,7 @@ import {
   environmentOf,
   startSeaweed,
 } from "../../harness/seaweedfs/server.ts";
-import { ensureInstalled, objectStore } from "../../support/e2e/installation.ts";
+import { ensureInstalled, objectStore, upgrade } from "../../support/e2e/installation.ts";
 
 const lab = sharedNodes();
 
@@ -30,6 +30,8 @@ test("s3.yaml publishes a directory, and the next pod publishes only under its o
 }, async () => {
   await using seaweed = await startSeaweed();
   await ensureInstalled(lab);
+  // The demo and the tutorial reset the Helm values.
+  await upgrade(lab, "0.1.0");
   // The server listens on loopback, which pods cannot reach.
   const bridge = createServer((socket) => {
     pipeline(socket, connect(Number(new URL(seaweed.endpoint).port), "127.0.0.1"), socket, () => {});

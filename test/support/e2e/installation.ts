@@ -16,7 +16,7 @@ import { serverPrograms } from "../../harness/postgres-servers/installed.ts";
 
 const chart = path.join(import.meta.dirname, "../../../charts/fenceline");
 export const release = "fenceline";
-/** An address inside the sandbox. It is always allowed, which saves the S3 test two rollouts. */
+/** An address inside the sandbox. `upgrade` allows it, so the S3 test need not restore the values. */
 export const objectStore = new URL(`http://${boxAddress}:8333`);
 
 /** Runs Helm against the test cluster, with all Helm state in the lab's directory. */
