@@ -88,6 +88,16 @@ const readGuards = async (database: Database) => {
   return guards.map((guard) => ({ ...guard, policy: policies.get(guard.resource) ?? defaultPolicy }));
 };
 
+/** Undefined if the schema is not installed. */
+const canReleaseMarks = async (database: Database): Promise<boolean | undefined> => {
+  const [found] = await database.run({
+    text: `select has_table_privilege(oid, 'UPDATE') as allowed from pg_class
+      where relnamespace = to_regnamespace('fenceline') and relname = 'mark'`,
+    row: z.object({ allowed: z.boolean() }),
+  });
+  return found?.allowed;
+};
+
 interface RecordedDatabase extends DatabaseUse {
   before: Awaited<ReturnType<typeof readGuards>>;
 }
@@ -104,6 +114,7 @@ export const makeCleanup = (deps: {
   const { client, clock, issuer, exempt } = deps;
   const recorded = new Map<string, RecordedDatabase>();
   const managed = new Set<string>();
+  const releasable = new Set<string>();
 
   // High-water marks are never lowered. Without an issuer, the next run or a cluster continues above them.
   const releaseMarks = [
@@ -121,7 +132,23 @@ export const makeCleanup = (deps: {
     const before = recorded.has(use.where) ? undefined : await withLogin(use.login, clock, readGuards);
     // A concurrent call may have finished first, and the guard may have been installed since.
     const first = recorded.get(use.where) ?? { ...use, before };
-    recorded.set(use.where, first.installs ? first : { ...first, ...use });
+    recorded.set(
+      use.where,
+      first.installs || (releasable.has(use.where) && !use.installs) ? first : { ...first, ...use },
+    );
+  };
+
+  /** Explains why a guard that these logins do not install could not be released on exit. */
+  const findObstacle = async (uses: readonly DatabaseUse[]): Promise<string | undefined> => {
+    for (const { where, login } of uses) {
+      if (exempt(where) || releasable.has(where)) continue;
+      if (uses.some((use) => use.installs && use.where === where)) continue;
+      const allowed = await withLogin(recorded.get(where)?.login ?? login, clock, canReleaseMarks);
+      if (allowed === false)
+        return `${where}: the database role cannot release the guard on exit, so a cluster would get IssuerMismatch: pass --database-url-file with an administrator's URL for the same host, port and database`;
+      if (allowed) releasable.add(where);
+    }
+    return undefined;
   };
 
   const restore = async (database: Database, { before, installs }: RecordedDatabase): Promise<void> => {
@@ -164,16 +191,28 @@ export const makeCleanup = (deps: {
   return {
     record,
 
+    /** @throws if a guard could not be released on exit. An unreachable database is checked on first use. */
+    async assertRestorable(uses: readonly DatabaseUse[]): Promise<void> {
+      const obstacle = await findObstacle(uses).catch((error: unknown) => {
+        if (!(error instanceof DatabaseError)) throw error;
+        return undefined;
+      });
+      if (obstacle !== undefined) throw new Error(obstacle);
+    },
+
     /** Keeps the driver away from a database until its state is recorded. */
     wrap: (real: RunningDriver): RunningDriver => ({
       ...real,
       async driver(resource, options) {
         try {
-          for (const use of await listDatabaseUses(
+          const uses = await listDatabaseUses(
             client,
             resource.namespace,
             parseBoundary(resource.boundary.text),
-          )) {
+          );
+          const message = await findObstacle(uses);
+          if (message !== undefined) return { kind: "unready", reason: "BoundaryUnreachable", message };
+          for (const use of uses) {
             await record(use);
             if (use.installs) managed.add(keyOf(resource));
           }

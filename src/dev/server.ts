@@ -202,6 +202,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     },
   };
   if (own !== undefined) await cleanup.record({ ...own, installs: true });
+  await cleanup.assertRestorable(uses.flat());
   const scratch = makeScratch();
   const effects = await openDevEffects({
     database,

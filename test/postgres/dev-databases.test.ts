@@ -28,8 +28,6 @@ const startDev = async (flags: string[], stdin = "") => {
   if (found === undefined) throw new Error(run.stderr());
   const client = connect(found);
   return {
-    run,
-    client,
     banner: run.stdout(),
     readUrl: () => readFile(found.databaseUrlFile ?? "", "utf8"),
     acquire: (resource: string) => acquire(client, resource, { waitMs: 40_000 }),
@@ -124,7 +122,7 @@ test("restores the enforcement and connection tokens of an existing guard", { ti
   expect(await listTriggers()).toEqual(before);
 });
 
-test("prints the SQL that releases a guard if its only login is the issuer", { timeout }, async () => {
+test("does not start without a database role that can release the guard", { timeout }, async () => {
   await using server = await startServer(inject("postgres"));
   const query = (text: string) => server.admin((client) => client.query(text), "postgres");
   await query("create table orders (id int)");
@@ -138,21 +136,18 @@ test("prints the SQL that releases a guard if its only login is the issuer", { t
   );
   const flags = ["-n", "shop", "-f", "-"];
 
-  const first = await startDev(flags, manifest);
-  expect(first.banner).not.toContain("dev write");
-  await (await first.acquire("shop/orders")).release();
-  first.client.close();
-  first.run.child.kill("SIGINT");
-  await first.run.ended;
-  const repair = /as an administrator: ([^"]+)/.exec(first.run.stdout() + first.run.stderr())?.[1];
-  expect(repair).toBeDefined();
-  await query(repair ?? "");
+  const rejected = fenceline(["dev", ...flags], { HOME: home }, ["env"]);
+  rejected.child.stdin?.end(manifest);
+  expect(await rejected.ended).toBe(1);
+  expect(rejected.stderr()).toMatch(/cannot release the guard.*--database-url-file/);
+  expect((await query("select issuer from fenceline.mark")).rows).toEqual([{ issuer: null }]);
 
   const urlFile = path.join(home, "admin.url");
   await writeFile(urlFile, url);
   {
-    await using second = await startDev([...flags, "--database-url-file", urlFile], manifest);
-    await (await second.acquire("shop/orders")).release();
+    await using dev = await startDev([...flags, "--database-url-file", urlFile], manifest);
+    expect(dev.banner).not.toContain("dev write");
+    await (await dev.acquire("shop/orders")).release();
   }
   expect((await query("select issuer from fenceline.mark")).rows).toEqual([{ issuer: null }]);
   await expect(query("insert into orders values (1)")).rejects.toThrow("missing_fencing_token");
