@@ -115,6 +115,34 @@ test("adds a resource for an existing role to a database that has the schema", a
   await db.owner.query("delete from customers; alter table customers alter id type bigint");
 });
 
+test("--key-column generates a keyed resource and guards each row by its key", async () => {
+  const db = await applicationDatabase(server, tables);
+  const directory = path.join(lab.folder, "init-keys");
+  const args = "init --resource shop/keyed --table customers --key-column id".split(" ");
+  const { stdout } = await db.fenceline(...args, "--worker-role", db.jobRole, "--output-dir", directory);
+  expect(stdout).toContain("fenceline.dev/key: KEY");
+  const resource = parseAllDocuments(readFileSync(path.join(directory, "resource.yaml"), "utf8")).at(-1);
+  expect(resource?.toJS()).toMatchObject({
+    spec: { keys: {}, boundary: { postgresql: { tables: [{ name: "customers", keyColumn: "id" }] } } },
+  });
+
+  await runSetup(directory, server.url("postgres", db.name));
+  await db.admin.query("select fenceline.reopen_keys('shop/keyed', 0, '[]', 'unissued', 'cluster')");
+  await db.admin.query("select fenceline.advance_key('shop/keyed', '7', 42, 'pod:a/42', 'cluster')");
+  const insert = (id: number, token: number) =>
+    runAs(
+      server.url(db.jobRole, db.name),
+      `insert into customers values (${id})`,
+      `-c fenceline.tokens=shop/keyed:${token}:37`,
+    );
+  expect([await insert(7, 42), await insert(7, 41), await insert(8, 42)]).toEqual([
+    "00000",
+    "FNC01",
+    "FNC02",
+  ]);
+  expect(await db.fenceline("guard", "verify", "--resource", "shop/keyed")).toMatchObject({ code: 0 });
+});
+
 test("the setup script yields to a transaction that locks the tables in the opposite order", async () => {
   const db = await applicationDatabase(server, tables);
   const directory = path.join(lab.folder, "init-busy");
@@ -144,6 +172,7 @@ test("rejects invalid input with one line and prints no files", async () => {
   for (const [flag, value, message] of [
     ["--table", "missing", "does not exist"],
     ["--table", "recent", "only an ordinary table"],
+    ["--key-column", "tenant", "has no column tenant"],
     ["--resource", "Shop/Orders", "invalid Kubernetes name"],
     ["--worker-role", db.name, "could disable the guard"],
     ["--worker-role", "w".repeat(64), "1 to 63 bytes"],

@@ -61,6 +61,7 @@ export const init = async (flags: InitFlags, deps: CliDeps): Promise<void> => {
     `  kubectl apply -f ${shellWord(directory)}`,
     "",
     `Add this to the pod template. Its containers need a command, and must connect as ${plan.workerRole}.`,
+    ...(plan.keyed ? ["Replace KEY with the pod's key, or use fenceline.dev/key-from instead."] : []),
     "",
     renderPodTemplate(plan),
   ];

@@ -3,7 +3,10 @@ import type { GuardFlags } from "../commands/guard-flags.ts";
 import type { CliDeps } from "../deps.ts";
 
 export interface InitFlags
-  extends Pick<GuardFlags, "databaseUrlFile" | "caFile" | "table" | "resource" | "enforcement"> {
+  extends Pick<
+    GuardFlags,
+    "databaseUrlFile" | "caFile" | "table" | "keyColumn" | "resource" | "enforcement"
+  > {
   workerRole?: string;
   issuerRole?: string;
   migrationRole?: string;
@@ -20,6 +23,10 @@ export const defineInit = (command: Command, deps: CliDeps): void => {
     .description("inspect a database and print the SQL and manifests that fence its tables; changes nothing")
     .option("--resource <ns/name>", "FencedResource to create (required)")
     .option("--table <[schema.]table...>", "tables to guard; may be repeated (required)")
+    .option(
+      "--key-column <column...>",
+      "one lock per value of this column; once for all tables, or once per table",
+    )
     .option("--output-dir <directory>", "write the files to this new directory instead of printing them")
     .option(
       "--worker-role <role>",

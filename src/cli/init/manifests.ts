@@ -77,7 +77,7 @@ export const renderResource = (plan: InitPlan): string => {
       apiVersion,
       kind: "FencedResource",
       metadata: { name, namespace },
-      spec: { boundary: { type: "PostgreSQL", postgresql } },
+      spec: { ...(plan.keyed && { keys: {} }), boundary: { type: "PostgreSQL", postgresql } },
     },
   ]);
 };
@@ -91,6 +91,7 @@ export const renderPodTemplate = (plan: InitPlan): string => {
         labels: { [injectLabel]: "true" },
         annotations: {
           [podAnnotations.resources]: plan.name,
+          ...(plan.keyed && { [podAnnotations.key]: "KEY" }),
           [podAnnotations.connectionTokens]: "PGOPTIONS",
         },
       },

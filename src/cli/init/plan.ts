@@ -6,7 +6,7 @@ import type { Database } from "../../postgres/database.ts";
 import { migrations } from "../../postgres/migrations.ts";
 import { backupRoles } from "../../postgres/statements/backup-roles.ts";
 import { readSchemaVersion, tableText } from "../../postgres/statements/guard.ts";
-import { type DatabaseInspection, inspectDatabase } from "../../postgres/statements/inspect.ts";
+import { type DatabaseInspection, findColumn, inspectDatabase } from "../../postgres/statements/inspect.ts";
 import type { DatabaseAddress } from "../../postgres/url.ts";
 import type { Random } from "../../runtime/clock.ts";
 import { parseGuardSettings, parseResource, parseTables } from "../commands/guard-flags.ts";
@@ -60,6 +60,7 @@ export const parseInitFlags = (flags: InitFlags) => {
     namespace,
     name,
     tables,
+    keyed: flags.keyColumn !== undefined,
     workerRole,
     issuerRole,
     controllerNamespace,
@@ -133,6 +134,12 @@ export const planInit = async (
   const { address, where } = database;
   const url = clusterUrl(address, request.databaseHost);
   await checkTables(database, request.tables);
+  for (const table of request.tables)
+    if (table.keyColumn && (await database.run(findColumn(table, table.keyColumn))).length === 0)
+      throw new CliError(
+        "failed",
+        `${where}: ${tableText(table)} has no column ${table.keyColumn}: correct --key-column`,
+      );
   const version = await readSchemaVersion(database);
   const [found] = await database.run(
     inspectDatabase(request.resource, request.tables, request.copyPrivileges),

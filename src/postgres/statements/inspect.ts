@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { fill, type Statement } from "../sql.ts";
+import { fill, sql, type Statement } from "../sql.ts";
 import { sqlFile } from "../sql-file.ts";
-import type { TableName } from "./guard.ts";
+import { type TableName, tableText } from "./guard.ts";
 
 const names = z.array(z.string());
 
@@ -29,4 +29,10 @@ export const inspectDatabase = (
 ): Statement<DatabaseInspection> => ({
   text: fill(sqlFile("statements/inspect"), { resource, tables: JSON.stringify(tables), model }),
   row,
+});
+
+/** Returns one row if the table has the column. */
+export const findColumn = (table: TableName, column: string) => ({
+  text: sql`select from pg_attribute where attrelid = ${tableText(table)}::regclass and attname = ${column} and attnum > 0`,
+  row: z.unknown(),
 });
