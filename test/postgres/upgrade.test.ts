@@ -8,7 +8,7 @@ import { guardFunctions } from "../../src/postgres/schema/functions.ts";
 import { findBypasses } from "../../src/postgres/statements/bypasses.ts";
 import { runProgram } from "../harness/postgres-servers/lab.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
-import { fencedDatabase, issuerName, openServer, transact } from "../support/postgres/world.ts";
+import { fencedDatabase, issuerName, openServer, stateOf, transact } from "../support/postgres/world.ts";
 
 let server: PostgresServer;
 
@@ -102,6 +102,30 @@ test("a version 1 database works before the upgrade and is intact after it", asy
     `select base::text from fenceline.reserve('shop/numbers', 1, 0, '${issuerName}')`,
   );
   expect(reserved.rows).toEqual([{ base: "64" }]);
+});
+
+test.for([1, 3])("a database upgraded from version %i guards a new table by key", async (version) => {
+  await using db = await fencedDatabase(server, migrations.slice(0, version));
+  const { resource, table } = await db.guarded(42);
+  const worker = await db.as("worker");
+  const update = (token: number) => transact(worker, { token, resource }, `update ${table} set v = 'x'`);
+  expect(await update(42)).toBe("00000");
+
+  await migrate(db.open("postgres"));
+  await db.admin.query(`create table accounts (id int); grant insert on accounts to worker;
+    select fenceline.guard_keys('accounts', 'shop/accounts', 'id');
+    select fenceline.reopen_keys('shop/accounts', 0, '[]', 'unissued', '${issuerName}')`);
+  await db.admin.query(`select fenceline.advance_key('shop/accounts', '7', 9, 'pod:a/9', '${issuerName}')`);
+  const insert = (id: number, token: number) =>
+    stateOf(
+      worker.query(
+        `select fenceline.enter_key('shop/accounts', '7', ${token}); insert into accounts values (${id})`,
+      ),
+    );
+  expect([await insert(7, 9), await insert(7, 8), await insert(8, 9)]).toEqual(["00000", "FNC01", "FNC02"]);
+  expect([await update(42), await update(41)]).toEqual(["00000", "FNC01"]);
+  for (const name of [resource, "shop/accounts"])
+    expect((await findBypasses(db.open(), name)).filter(({ state }) => state === "open")).toEqual([]);
 });
 
 test("only a superuser can upgrade a guard that a superuser installed", async () => {
