@@ -82,6 +82,9 @@ const createBucket = async (endpoint: string): Promise<void> => {
     await admin.putBucketPolicy({ Bucket: bucket, Policy: bucketPolicy });
     // Succeeds once there is a volume and the policy is in force.
     await fenceline.putObject({ Bucket: bucket, Key: "ready", Body: "ready" });
+    // Version 4.18 delays conditional writes for about 15 s after it starts, longer than the boundary waits.
+    const Key = `ready-${crypto.randomUUID()}`;
+    await fenceline.putObject({ Bucket: bucket, Key, Body: "ready", IfNoneMatch: "*" });
   } finally {
     admin.destroy();
     fenceline.destroy();
