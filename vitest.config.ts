@@ -2,7 +2,9 @@ import { defineConfig } from "vitest/config";
 
 /** Slow tests of behavior that rarely changes are included only in the long run. */
 const long = process.env["FENCELINE_LONG"] === "1";
-const longRunOnly = (...files: string[]) => ({ exclude: long ? [] : files });
+const longRunOnly = (...files: string[]) => ({
+  exclude: ["test/postgres/*/node_modules/**/*.test.ts", ...(long ? [] : files)],
+});
 
 /** One project per level; test/run.ts decides which levels this machine can run. */
 const level = (name: string, include: string[], more: object = {}) => ({
@@ -25,6 +27,8 @@ export default defineConfig({
       level("model", ["test/model/**/*.test.ts"], { fileParallelism: false, testTimeout: 300_000 }),
       level("postgres", ["test/postgres/**/*.test.ts"], {
         globalSetup: ["test/harness/postgres-servers/global-setup.ts"],
+        // Long run only: every kind of installer and restore on every major version.
+        ...longRunOnly("test/postgres/majors.test.ts"),
         maxWorkers: 2,
         testTimeout: 60_000,
         hookTimeout: 60_000,
