@@ -27,7 +27,7 @@ begin
     insert into fenceline.effect (resource, name, id, state, record, answer, lease_ms, first_sent, answer_until)
       values ($1, $2, $3, $6, $7 - 'decision', $8, $9, case when $6 = 'sent' then now() end, now() + $10)
       on conflict on constraint effect_pkey do nothing returning version into written;
-    -- Whoever adds takes away, now and then: answers that were kept long enough. Both steps are planned for an index also
+    -- Some inserts also remove responses whose retention has ended. Both steps are planned for an index also
     -- while the table is empty, for a session keeps its plans.
     if random() < 0.1 then
       for ended in select o.resource, o.name, o.id from fenceline.effect o
@@ -39,7 +39,7 @@ begin
   end if;
   update fenceline.effect e
     set version = e.version + 1, state = $6, answer = $8, lease_ms = $9, changed = now(), answer_until = now() + $10,
-      -- Of this key: a rejected effect that is sent anew has another one.
+      -- Applies to this key only: a rejected effect gets a new key when it is sent again.
       first_sent = case when $6 = 'sent' and e.record #>> '{sends,-1,key}' is distinct from $7 #>> '{sends,-1,key}'
         then now() else e.first_sent end,
       record = ($7 - 'decision') || case when e.record ? 'decision' then jsonb_build_object('decision', e.record -> 'decision') else '{}' end
