@@ -24,6 +24,7 @@ import {
 } from "./responses.ts";
 import { blockedBy } from "./blocked-by.ts";
 import type { CoordinatorDeps, LockSpec } from "./deps.ts";
+import { makeGrantSlots } from "./grant-slots.ts";
 import type { PeerWaiters } from "./peer-waiters.ts";
 import { force, release, renew } from "./renew-release.ts";
 import { draining, makeTurns } from "./turns.ts";
@@ -72,9 +73,9 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
   const measureWaiters = (): void => metrics.acquireWaiters.set(waiters.total() + keyWaiters.total());
   const waiters = makeWaitQueues(
     clock,
-    (resource, waiting, first) => {
+    (...change) => {
       measureWaiters();
-      options.onWaiting?.(resource, waiting, first);
+      options.onWaiting?.(...change);
     },
     options.limits,
   );
@@ -92,7 +93,8 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
     return found === undefined || found.deleted ? undefined : { ...found, key: name.key };
   };
 
-  const takeTurns = makeTurns(deps, { waiters, peers: options.peers, find, stopping: stop.signal });
+  const takeSlot = makeGrantSlots(deps);
+  const takeTurns = makeTurns(deps, { waiters, peers: options.peers, find, takeSlot, stopping: stop.signal });
   const batched = makeReservationBatcher();
   const storeOf: CoordinatorDeps["storeOf"] = (resource) => {
     const store = deps.storeOf(resource);
@@ -100,7 +102,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
   };
   const takeKeyTurns = makeTurns(
     { ...deps, storeOf },
-    { waiters: keyWaiters, peers: undefined, find, stopping: stop.signal },
+    { waiters: keyWaiters, peers: undefined, find, takeSlot, stopping: stop.signal },
   );
 
   const acquire = async (call: AcquireCall, gone: AbortSignal): Promise<Granted | Refusal> => {

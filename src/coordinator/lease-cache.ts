@@ -59,7 +59,7 @@ export interface Regression {
 
 /** Kept per resource, and shared by its keys. */
 interface CacheEntry {
-  keys: Set<string>;
+  keys: Set<string> | undefined;
   /** Highest token observed for this resource, across all versions and restores. */
   highest: Token;
   /** Number of times a caller presented a token above the Lease's. */
@@ -83,7 +83,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
   const getOrCreateEntry = (key: string): CacheEntry => {
     let entry = entries.get(key);
     if (entry === undefined) {
-      entry = { keys: new Set(), highest: noToken, reports: 0, repaired: 0 };
+      entry = { keys: undefined, highest: noToken, reports: 0, repaired: 0 };
       entries.set(key, entry);
     }
     return entry;
@@ -136,6 +136,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
       const entry = getOrCreateEntry(keyOf(resource));
       entry.highest = higher(entry.highest, grantedToken(lease.view));
       if (resource.key !== undefined) {
+        entry.keys ??= new Set();
         entry.keys.delete(resource.key);
         entry.keys.add(resource.key);
       }
@@ -148,7 +149,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
       const known = leases.get(key);
       if (known === undefined || (uid !== undefined && known.lease.view.uid !== uid)) return;
       leases.delete(key);
-      if (resource.key !== undefined) entries.get(keyOf(resource))?.keys.delete(resource.key);
+      if (resource.key !== undefined) entries.get(keyOf(resource))?.keys?.delete(resource.key);
       changes.emit(key);
     },
 
@@ -166,7 +167,7 @@ export const makeLeaseCache = (clock: Clock): LeaseCache => {
       restores += 1;
       epoch += 1;
       leases.clear();
-      for (const { keys } of entries.values()) keys.clear();
+      for (const { keys } of entries.values()) keys?.clear();
       wakeAll();
     },
 

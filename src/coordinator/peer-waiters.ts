@@ -3,6 +3,7 @@
  * They affect only fairness: a stale report delays one grant briefly.
  */
 import { createHash } from "node:crypto";
+import { EventEmitter } from "node:events";
 import type { FencedResource } from "../api/fenced-resource.ts";
 import type { HolderId } from "../core/lease.ts";
 import { after, type MonoTime } from "../core/time.ts";
@@ -22,6 +23,8 @@ export interface PeerWaiters {
   hasEarlier(resource: string, waiter: Waiter): boolean;
   /** Ignores those attempts until they are reported again: they missed their turn. */
   skipEarlier(resource: string, waiter: Waiter): void;
+  /** Calls `wake` when a report for the resource is replaced or removed. Returns a function that unsubscribes. */
+  onChange(resource: string, wake: () => void): () => void;
 }
 
 interface PeerReport {
@@ -40,19 +43,22 @@ interface PeerDeps {
 
 export const makePeerWaiters = ({ replica: self, clock, cache, resources }: PeerDeps): PeerWaiters => {
   const known = new Map<string, PeerReport[]>();
+  const changes = new EventEmitter().setMaxListeners(0);
   return {
     update(resource) {
+      const before = known.get(resource) ?? [];
       const [namespace = "", name = ""] = resource.split("/");
       const reports = Object.entries(resources.get({ namespace, name })?.status?.waitersByReplica ?? {})
         .filter(([replica]) => replica !== self)
         .map(
           ([replica, { beat, queue = [] }]): PeerReport =>
-            known.get(resource)?.find((report) => report.replica === replica && report.beat === beat) ?? {
+            before.find((report) => report.replica === replica && report.beat === beat) ?? {
               replica,
               beat,
               waiters: queue.map(({ id, waitedMs }) => ({ id, since: after(clock.mono(), -waitedMs) })),
             },
         );
+      if (before.some((report) => !reports.includes(report))) changes.emit(resource);
       if (reports.length === 0) return void known.delete(resource);
       known.set(resource, reports);
       // The Lease shows a grant up to a second before the next report does.
@@ -68,6 +74,10 @@ export const makePeerWaiters = ({ replica: self, clock, cache, resources }: Peer
     skipEarlier(resource, { since }) {
       for (const report of known.get(resource) ?? [])
         report.waiters = report.waiters.filter((other) => other.since >= since);
+    },
+    onChange(resource, wake) {
+      changes.on(resource, wake);
+      return () => changes.off(resource, wake);
     },
   };
 };

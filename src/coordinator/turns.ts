@@ -15,6 +15,7 @@ import {
   unknownResource,
 } from "./responses.ts";
 import type { Acquisition, CoordinatorDeps, LockSpec } from "./deps.ts";
+import { type makeGrantSlots, noGrantSlot } from "./grant-slots.ts";
 import { makeKeyLimit } from "./key-limit.ts";
 import { readFresh, retryJitterMs } from "./lease-cache.ts";
 import type { PeerWaiters } from "./peer-waiters.ts";
@@ -56,12 +57,13 @@ interface TurnDeps {
   peers: PeerWaiters | undefined;
   /** Returns undefined if the resource does not exist. */
   find: (name: LockName) => Promise<LockSpec | undefined>;
+  takeSlot: ReturnType<typeof makeGrantSlots>;
   /** Aborted when the replica starts draining. */
   stopping: AbortSignal;
 }
 
 /** `onWait` is called when the wait begins, and whenever the holder changes during it. */
-export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stopping }: TurnDeps) => {
+export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, takeSlot, stopping }: TurnDeps) => {
   const { cache, clock, random } = deps;
   const limitKeys = makeKeyLimit(deps);
 
@@ -120,19 +122,28 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
         admitKey: (create) => limitKeys(spec, create),
       });
     };
+    const endWait = () => (stopping.aborted ? draining() : busy(deps, resource, ticket));
     const change: ChangeSignal = { signalled: false, wake: undefined };
     const notify = () => {
       change.signalled = true;
       change.wake?.();
     };
-    const unsubscribe = [cache.onChange(resource, notify), waiters.onChange(lockId(resource), notify)];
+    const unsubscribe = [
+      cache.onChange(resource, notify),
+      waiters.onChange(lockId(resource), notify),
+      peers?.onChange(keyOf(resource), notify),
+    ];
     let announced: string | undefined;
     let conflicts = 0;
+    // Kept across retries, so that the new Lease of a key is not removed as idle while its request queues again.
+    let freeSlot: (() => void) | undefined;
     try {
       for (;;) {
         change.signalled = false;
         let until = deadline;
         if (isNext()) {
+          freeSlot ??= await takeSlot(resource, deadline, signal);
+          if (freeSlot === undefined) return signal.aborted ? endWait() : noGrantSlot(resource);
           const step = await tryOnce();
           if (step.step === "done") return step.answer;
           // A yield may outlast the deadline: if the earlier waiter has left, `busy` would be wrong.
@@ -151,8 +162,9 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
             until = step.until < deadline ? step.until : deadline;
           }
         }
-        if (stopping.aborted) return draining();
-        if (signal.aborted || clock.mono() >= deadline) return busy(deps, resource, ticket);
+        freeSlot?.();
+        freeSlot = undefined;
+        if (signal.aborted || clock.mono() >= deadline) return endWait();
         const currentHolder = cache.get(resource)?.lease.view.holder ?? "nobody yet";
         if (currentHolder !== announced) onWait();
         // The replica that overtook this waiter ignores it until it is reported again.
@@ -162,7 +174,8 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, stoppin
         await waitForChange(until, signal, change);
       }
     } finally {
-      for (const end of unsubscribe) end();
+      freeSlot?.();
+      for (const end of unsubscribe) end?.();
     }
   };
 };

@@ -42,6 +42,8 @@ interface QueueEntry extends Waiter {
   /** Open requests of this attempt. */
   polls: number;
   reserved: boolean;
+  /** It has returned from being idle, so it probably waits in a series of short polls. */
+  returned: boolean;
   /** Remove the entry when its last request ends. */
   over: boolean;
   cancelExpiry: (() => void) | undefined;
@@ -75,8 +77,16 @@ export interface WaitQueues {
   onChange(resource: string, wake: () => void): () => void;
 }
 
-/** Receives the number of waiters for `namespace/name`, and the first few of them, when the number changes. */
-export type WaitListener = (resource: string, waiting: number, first: readonly Waiter[]) => void;
+/**
+ * Receives the number of waiters for `namespace/name`, and the first few of them, when the number changes. `departed` is
+ * a waiter that has just timed out or disconnected, and is not expected to return.
+ */
+export type WaitListener = (
+  resource: string,
+  waiting: number,
+  first: readonly Waiter[],
+  departed?: HolderId,
+) => void;
 
 export const makeWaitQueues = (
   clock: Clock,
@@ -92,10 +102,10 @@ export const makeWaitQueues = (
   const liveEntries = (resource: string) =>
     (queues.get(resource) ?? []).filter(({ polls, reserved }) => polls > 0 || reserved);
 
-  const report = (resource: string, live = liveEntries(resource)) =>
-    onCount(resource, live.length, live.slice(0, maxNamedWaiters));
+  const report = (resource: string, live = liveEntries(resource), departed?: HolderId) =>
+    onCount(resource, live.length, live.slice(0, maxNamedWaiters), departed);
 
-  const changed = (resource: string) => {
+  const changed = (resource: string, departed?: HolderId) => {
     changes.emit(resource);
     const live = liveEntries(resource);
     const added = live.length - (counts.get(resource) ?? 0);
@@ -103,7 +113,7 @@ export const makeWaitQueues = (
     total += added;
     if (live.length === 0) counts.delete(resource);
     else counts.set(resource, live.length);
-    report(resource, live);
+    report(resource, live, departed);
   };
 
   const remove = (resource: string, queue: QueueEntry[], entry: QueueEntry) => {
@@ -119,7 +129,7 @@ export const makeWaitQueues = (
     entry.cancelExpiry = reserved
       ? clock.timer(reservedMs, () => keep(resource, queue, entry, false))
       : clock.timer(entryKeptMs, () => remove(resource, queue, entry));
-    changed(resource);
+    changed(resource, reserved || entry.returned ? undefined : entry.me);
   };
 
   const insert = (resource: string, queue: QueueEntry[], waiter: Waiter): QueueEntry | undefined => {
@@ -132,7 +142,14 @@ export const makeWaitQueues = (
     const own = queue.filter(({ identity }) => identity === waiter.identity);
     if (polling >= limits.total || !makeRoom(own, limits.perIdentity) || !makeRoom(queue, limits.perResource))
       return undefined;
-    const entry = { ...waiter, polls: 0, reserved: false, over: false, cancelExpiry: undefined };
+    const entry = {
+      ...waiter,
+      polls: 0,
+      reserved: false,
+      returned: false,
+      over: false,
+      cancelExpiry: undefined,
+    };
     queue.splice(queue.findLastIndex(({ since }) => since <= waiter.since) + 1, 0, entry);
     queues.set(resource, queue);
     return entry;
@@ -141,8 +158,10 @@ export const makeWaitQueues = (
   return {
     join(resource, waiter) {
       const queue = queues.get(resource) ?? [];
-      const entry = queue.find(({ me }) => me === waiter.me) ?? insert(resource, queue, waiter);
+      const existing = queue.find(({ me }) => me === waiter.me);
+      const entry = existing ?? insert(resource, queue, waiter);
       if (entry === undefined) return undefined;
+      entry.returned ||= existing?.polls === 0 && !existing.reserved;
       entry.cancelExpiry?.();
       entry.over = false;
       entry.reserved = false;

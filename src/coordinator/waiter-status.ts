@@ -1,4 +1,5 @@
-import { elapsed } from "../core/time.ts";
+import type { HolderId } from "../core/lease.ts";
+import { after, elapsed, type MonoTime } from "../core/time.ts";
 import { fencedResourceKind } from "../kube/kinds.ts";
 import { makeQueue } from "../kube/work-queue.ts";
 import type { KubeClient } from "../kube/types.ts";
@@ -7,8 +8,11 @@ import { waiterId } from "./peer-waiters.ts";
 import type { Waiter } from "./wait-queue.ts";
 
 export interface WaiterStatus {
-  /** Schedules a report of this replica's waiter count and first waiters for `namespace/name`. Does not block. */
-  note: (resource: string, waiting: number, first?: readonly Waiter[]) => void;
+  /**
+   * Schedules a report of this replica's waiter count and first waiters for `namespace/name`. Does not block. If the
+   * last report lists `departed`, it is withdrawn at once, because other replicas would leave a free resource to it.
+   */
+  note: (resource: string, waiting: number, first?: readonly Waiter[], departed?: HolderId) => void;
   /** Removes this replica's status entries, unless `signal` is aborted first. */
   clear(signal: AbortSignal): Promise<void>;
 }
@@ -19,7 +23,13 @@ interface Waiting {
 }
 const noWaiters: Waiting = { waiting: 0, first: [] };
 
-/** Minimum interval between writes for one resource. */
+/** The waiters in the last report, and the time from which the next one may list others. */
+interface ListedWaiters {
+  holders: readonly HolderId[];
+  nextAt: MonoTime;
+}
+
+/** Minimum interval between reports for one resource. Withdrawals add at most one write per listed waiter. */
 const minWriteIntervalMs = 1_000;
 
 /** Heartbeat interval while there are waiters. It shows the controller that this replica is alive. */
@@ -37,6 +47,7 @@ export const makeWaiterStatus = (
   const { client, clock, log, replica } = deps;
   const wanted = new Map<string, Waiting>();
   const written = new Map<string, number>();
+  const listed = new Map<string, ListedWaiters>();
   let beat = 0;
 
   const write = async (resource: string, { waiting, first }: Waiting, signal?: AbortSignal) => {
@@ -68,17 +79,25 @@ export const makeWaiterStatus = (
       if (now.waiting === 0 && (written.get(resource) ?? 0) === 0) {
         wanted.delete(resource);
         written.delete(resource);
+        listed.delete(resource);
         return {};
       }
-      await write(resource, now);
-      return { requeueAfterMs: heartbeatMs };
+      const last = listed.get(resource);
+      const isEarly = last !== undefined && clock.mono() < last.nextAt;
+      const first = isEarly ? now.first.filter(({ me }) => last.holders.includes(me)) : now.first;
+      const nextAt = isEarly ? last.nextAt : after(clock.mono(), minWriteIntervalMs);
+      listed.set(resource, { holders: first.map(({ me }) => me), nextAt });
+      await write(resource, { ...now, first });
+      const isComplete = first.length === now.first.length;
+      return { requeueAfterMs: isComplete ? heartbeatMs : elapsed(clock.mono(), nextAt) };
     },
   });
 
   return {
-    note(resource, waiting, first = []) {
+    note(resource, waiting, first = [], departed) {
       wanted.set(resource, { waiting, first });
-      queue.addAfter(resource, minWriteIntervalMs);
+      if (departed !== undefined && listed.get(resource)?.holders.includes(departed)) queue.add(resource);
+      else queue.addAfter(resource, minWriteIntervalMs);
     },
     async clear(signal) {
       await queue.drain(signal);

@@ -44,17 +44,25 @@ export const makeLimiter = (maxConcurrent: number): Limiter => {
 /** One {@link Limiter} per key, removed when it becomes idle. */
 export const makeLimiters = (maxConcurrent: number) => {
   const limiters = new Map<string, Limiter>();
+  const take = async (key: string, signal?: AbortSignal): Promise<() => void> => {
+    signal?.throwIfAborted();
+    const limiter = limiters.get(key) ?? makeLimiter(maxConcurrent);
+    limiters.set(key, limiter);
+    const release = await limiter.take(signal);
+    return () => {
+      release();
+      if (limiters.get(key)?.size() === 0) limiters.delete(key);
+    };
+  };
   return {
     size: (key: string): number => limiters.get(key)?.size() ?? 0,
+    take,
     async run<T>(key: string, run: () => Promise<T>): Promise<T> {
-      const limiter = limiters.get(key) ?? makeLimiter(maxConcurrent);
-      limiters.set(key, limiter);
-      const release = await limiter.take();
+      const release = await take(key);
       try {
         return await run();
       } finally {
         release();
-        if (limiter.size() === 0) limiters.delete(key);
       }
     },
   };

@@ -37,7 +37,7 @@ import { makeFakeClock, makeFakeRandom, settle } from "../../support/clock.ts";
 import { makeFakeBoundary } from "../../support/fake-boundary.ts";
 import { makeMemApi } from "../../../src/dev/memapi/memapi.ts";
 
-const issuer = "this-cluster";
+export const issuer = "this-cluster";
 
 /** Returns the written object. Throws if the write failed. */
 const done = <T>(result: WriteResult<T>): T => {
