@@ -31,6 +31,7 @@ import { type Change, makeObjectCache } from "./cache.ts";
 import { KubeError } from "./errors.ts";
 import { responseError, buildApiPath, buildQuery } from "./http.ts";
 import { parseJson } from "./json.ts";
+import { shareEqualParts } from "./share.ts";
 import type { Kind, KubeObject, Ref, Transport } from "./types.ts";
 import { errorOf, messageOf } from "../core/message.ts";
 import { backoffMs } from "./backoff.ts";
@@ -74,6 +75,7 @@ export interface Reflector<T extends KubeObject> {
   synced(): Promise<void>;
   /** Resolves on the first 403, so that callers need not wait for a sync that RBAC prevents. */
   denied(): Promise<void>;
+  /** Cached objects share parts with each other: never modify one. */
   get(ref: Ref): T | undefined;
   list(): T[];
   epoch(): number;
@@ -128,6 +130,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   let verified = true;
   let accepted = false;
   let failures = 0;
+  let lastParsed: T | undefined;
   /** Time of the first 429 since the last list or accepted watch. */
   let throttledSince: MonoTime | undefined;
   const isThrottledTooLong = (moreMs = 0) =>
@@ -197,19 +200,20 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
 
   /** Parses one object. An invalid object is recorded and does not block the others. */
   const readObject = (value: unknown) => {
-    const metadata = anyObjectSchema.safeParse(value).data?.metadata ?? {};
-    const ref: Ref = { namespace: metadata.namespace, name: metadata.name ?? "?" };
-    const key = keyOf(ref);
-    const read = { ref, resourceVersion: metadata.resourceVersion };
     try {
-      const object = kind.parse(value);
-      unreadable.delete(key);
-      return { ...read, object };
+      const parsed = kind.parse(value);
+      const object = shareEqualParts(parsed, lastParsed ?? parsed);
+      lastParsed = object;
+      unreadable.delete(keyOf(object.metadata));
+      return { ref: object.metadata, resourceVersion: object.metadata.resourceVersion, object };
     } catch (error) {
+      const metadata = anyObjectSchema.safeParse(value).data?.metadata ?? {};
+      const ref: Ref = { namespace: metadata.namespace, name: metadata.name ?? "?" };
+      const key = keyOf(ref);
       if (!unreadable.has(key))
         log.error({ kind: resource, resource: key, error: messageOf(error) }, "object cannot be read");
       unreadable.set(key, messageOf(error));
-      return { ...read, object: undefined };
+      return { ref, resourceVersion: metadata.resourceVersion, object: undefined };
     }
   };
 

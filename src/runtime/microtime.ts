@@ -13,8 +13,8 @@ const microsecondsPerMinute = 60_000_000n;
 export const parseMicroTime = (text: string): WallTime | undefined => {
   const [, second = "", fraction = "", sign, hours, minutes] = form.exec(text) ?? [];
   const date = new Date(`${second}Z`);
-  // Date rolls 31 April over into May, so a round trip is needed to detect invalid dates.
-  if (Number.isNaN(date.getTime()) || date.toISOString().slice(0, 19) !== second) return undefined;
+  // Date rolls 31 April over into May, and hour 24 into the next day.
+  if (date.getUTCDate() !== Number(second.slice(8, 10))) return undefined;
   const [offsetHours, offsetMinutes] = [Number(hours ?? 0), Number(minutes ?? 0)];
   if (offsetHours > 23 || offsetMinutes > 59) return undefined;
   const offset = BigInt(offsetHours * 60 + offsetMinutes) * microsecondsPerMinute;
