@@ -1,52 +1,37 @@
-/** Assembles the server process: the coordinator and controller on shared watches. */
+/** Starts and stops the server process: its HTTP servers, watches and leader election. */
 import type { Registry } from "prom-client";
 import type { ControllerConfig } from "../api/config.ts";
 import { leaderLease } from "../api/names.ts";
-import { type DriverOverrides, startBoundaries } from "../boundary/registry.ts";
-import { makeController } from "../controller/resource/controller.ts";
+import type { DriverOverrides } from "../boundary/registry.ts";
 import { watchHolderPods } from "../controller/resource/holder-pods.ts";
 import { annotateSequences } from "../controller/resource/sequence-backup.ts";
 import { makeUnservedCount } from "../controller/resource/unserved.ts";
 import { runTasks } from "../controller/task/controller.ts";
 import { makeAuth } from "../coordinator/auth.ts";
 import { countCallerError } from "../coordinator/caller-errors.ts";
-import { makeCoordinator } from "../coordinator/coordinator.ts";
 import { addRoutes } from "../coordinator/http.ts";
-import { makeLeaseCache } from "../coordinator/lease-cache.ts";
 import { makeAcquireRefusalEvents } from "../coordinator/rejection-events.ts";
-import { makeResourceReader, makeStateReader } from "../coordinator/resources.ts";
 import { addPodRoute } from "../coordinator/pod-http.ts";
 import { addS3Routes } from "../coordinator/s3-http.ts";
 import { addTaskRoutes, refuseTasks } from "../coordinator/task-http.ts";
-import { makeTaskResources } from "../coordinator/task-resource.ts";
-import { makePeerWaiters } from "../coordinator/peer-waiters.ts";
-import { makeWaiterStatus } from "../coordinator/waiter-status.ts";
-import { makeWaitingEvents } from "../coordinator/wait-events.ts";
-import type { ResourceSpec } from "../core/resource.ts";
 import { makeKubeClient } from "../kube/client.ts";
 import { clusterIdentity } from "../kube/cluster-identity.ts";
-import { makeEventRecorder } from "../kube/events.ts";
 import { makeElection } from "../kube/leader.ts";
-import { makeLeases } from "../kube/leases.ts";
 import type { RequestCount } from "../kube/transport.ts";
-import type { KubeClient, Transport } from "../kube/types.ts";
+import type { Transport } from "../kube/types.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import type { Check } from "../runtime/health.ts";
 import { type HttpsApp, listen, makeApiServer, makeOpsServer } from "../runtime/http/server.ts";
 import { type Lifecycle, makeLifecycle, type ProcessLike } from "../runtime/lifecycle.ts";
 import { makeLogger } from "../runtime/logger.ts";
 import { makeMetrics } from "../runtime/metrics.ts";
-import { centralLogin, makeCentral } from "../token-store/central.ts";
-import { saveHistory } from "../postgres/statements/history.ts";
 import { watchRecovery } from "../postgres/recovery.ts";
-import { makePostgresStore } from "../token-store/postgres.ts";
-import { makeStatusStore } from "../token-store/status.ts";
-import { makeTasks } from "../task-store/tasks.ts";
-import { makeWatches, type WatchDeps, type Watches } from "./watches.ts";
-import { type Certificates, makeCertificates } from "../certificates/certificates.ts";
+import type { Watches } from "./watches.ts";
+import { makeCertificates } from "../certificates/certificates.ts";
 import { makeInjectionRefusalEvents } from "../webhook/events.ts";
 import { watchLimitRanges } from "../webhook/limit-ranges.ts";
 import { addInjection } from "../webhook/route.ts";
+import { type Base, makeParts, type Parts, type ReplicaContext } from "./parts.ts";
 
 export interface ServeEnvironment {
   clock: Clock;
@@ -79,11 +64,6 @@ export interface Serving {
   stop(): Promise<void>;
 }
 
-/** Dependencies shared by all server components. */
-interface Base extends WatchDeps {
-  client: KubeClient;
-}
-
 /** Timeouts of the shutdown steps. The pod's termination grace period is 30 s. */
 const shutdownTimeouts = {
   drainMs: 6_000,
@@ -100,102 +80,6 @@ const syncCheck = (name: string, watch: { healthy(): boolean }): Check => ({
   name,
   fault: () => (watch.healthy() ? undefined : "watch not synced: API server unreachable"),
 });
-
-/** Creates the token stores: FencedSequence status and, if configured, the installation's database. */
-const makeStores = ({ config, client, clock, random }: Base, issuer: string) => {
-  const status = makeStatusStore({ client, issuer, clock, random });
-  const central =
-    config.database === undefined ? undefined : makeCentral(centralLogin(config, client), clock);
-  const postgres =
-    central === undefined ? undefined : makePostgresStore({ database: central, issuer, clock, random });
-  return {
-    storeOf: ({ store }: Pick<ResourceSpec, "store">) => (store === "Status" ? status : postgres),
-    central,
-    end: async () => central?.end(),
-  };
-};
-
-/** Coordinator and controller, over the same watches, stores and boundaries. */
-const makeParts = (
-  base: Base,
-  { issuer, replica, certificates }: ReplicaContext,
-  local: ServeEnvironment["local"],
-) => {
-  const { config, client, clock } = base;
-  const cache = makeLeaseCache(clock);
-  const watches = makeWatches(base, cache, {
-    changed(resource) {
-      peers.update(resource);
-      controller.changed(resource);
-    },
-    keyChanged: (resource, lease) => controller.keyChanged(resource, lease),
-    inNamespace: (namespace) => certificates.changed(namespace),
-    regressed: () => controller.regressed(),
-  });
-  const { resources } = watches;
-  const stores = makeStores(base, issuer);
-  const events = makeEventRecorder({ ...base, controller: "fenceline", instance: replica });
-  const shared = {
-    ...base,
-    leases: makeLeases(client),
-    storeOf: stores.storeOf,
-    boundaries: startBoundaries(
-      {
-        ...base,
-        issuer,
-        namespace: config.namespace,
-        database: stores.central,
-        transport: local === undefined ? base.transport : undefined,
-        s3Endpoints: config.s3?.allowedEndpoints,
-      },
-      local?.drivers,
-    ),
-  };
-  const { central } = stores;
-  const controller = makeController({
-    ...shared,
-    events,
-    issuer,
-    caches: watches,
-    saveHistory:
-      central && ((resource, entries, signal) => central.run(saveHistory(resource, entries), { signal })),
-  });
-  const waiters = makeWaiterStatus({ ...base, replica });
-  const source = { client, watched: resources, namespaces: config.watchNamespaces };
-  const reading = { ...shared, resources: makeResourceReader(source), cache };
-  const peers = makePeerWaiters({ replica, clock, cache, resources });
-  const coordinator = makeCoordinator(reading, {
-    peers,
-    onWaiting: waiters.note,
-    onWait: makeWaitingEvents({ events, resources }),
-  });
-  const taskResources = makeTaskResources(reading);
-  const tasks = makeTasks({ ...base, events, resources: taskResources });
-  const state = makeStateReader(source, { cache, clock, coordinator });
-  return {
-    cache,
-    watches,
-    stores,
-    events,
-    shared,
-    reading,
-    controller,
-    waiters,
-    coordinator,
-    state,
-    tasks,
-    taskResources,
-  };
-};
-
-type Parts = ReturnType<typeof makeParts>;
-
-/** Identifies this replica and its cluster. */
-interface ReplicaContext {
-  issuer: string;
-  replica: string;
-  certificates: Certificates;
-}
 
 /** The API that holders call, and the webhook. */
 const addApi = (

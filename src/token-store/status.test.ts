@@ -5,6 +5,7 @@ import { fencedSequenceKind } from "../kube/kinds.ts";
 import { makeFakeClock, makeFakeRandom } from "../../test/support/clock.ts";
 import { makeMemApi } from "../dev/memapi/memapi.ts";
 import { notConnected } from "../../test/harness/in-memory/faults.ts";
+import type { FencedSequence } from "../api/fenced-sequence.ts";
 import { sequenceName } from "../api/names.ts";
 import { makeStatusStore, sequenceState } from "./status.ts";
 
@@ -17,6 +18,45 @@ const setup = () => {
   const client = makeKubeClient(api.transport({ name: "store" }));
   return { api, client, store: makeStatusStore({ client, issuer: "us", clock, random }) };
 };
+
+describe("the Status store with a watch cache", () => {
+  const setupWatched = () => {
+    const { api, client, store: other } = setup();
+    let seen: FencedSequence | undefined;
+    const store = makeStatusStore({
+      client,
+      issuer: "us",
+      clock: makeFakeClock(),
+      random: makeFakeRandom(),
+      watched: { get: () => seen },
+    });
+    const sync = async () => {
+      [seen] = (await client.list(fencedSequenceKind, {})).items;
+    };
+    return { api, store, other, sync };
+  };
+
+  test("needs no read to open a sequence, or to reserve after another replica", async () => {
+    const { api, store, other, sync } = setupWatched();
+    await store.open(key, noToken);
+    expect(api.counts({})).not.toHaveProperty("get fencedsequences");
+    await other.reserve(key, 5n, noToken);
+    await sync();
+    const since = api.seen.length;
+    for (const base of [5n, 10n]) expect(await store.reserve(key, 5n, noToken)).toMatchObject({ base });
+    expect(api.counts({ since })).toEqual({ "update fencedsequences/status": 2 });
+  });
+
+  test("repeats no token if the cache is missing the sequence or is stale", async () => {
+    const { store, other, sync } = setupWatched();
+    await other.open(key, noToken);
+    await other.reserve(key, 5n, noToken);
+    expect(await store.open(key, noToken)).toMatchObject({ ceiling: 5n });
+    await sync();
+    await other.reserve(key, 5n, noToken);
+    expect(await store.reserve(key, 5n, noToken)).toMatchObject({ base: 10n });
+  });
+});
 
 describe("API requests of the Status store", () => {
   test("reserves a block with one write and no read, using the cached version", async () => {

@@ -12,15 +12,15 @@
  * | sealed | open, sealed | sealed | unchanged |
  * | otherwise | open | one write | unchanged |
  *
- * A write is conditional on the version it was computed from, which is the last one written or read. [R] A rejection is
- * always based on a fresh read.
+ * A write is conditional on the version it was computed from, which is the last one written, read or watched. [R] A
+ * rejection is always based on a fresh read.
  */
 import type { FencedSequence, FencedSequenceStatus } from "../api/fenced-sequence.ts";
 import { apiVersion, sequenceName } from "../api/names.ts";
 import { higher, noToken, parseToken, type Token } from "../core/token.ts";
 import { KubeError } from "../kube/errors.ts";
 import { fencedSequenceKind } from "../kube/kinds.ts";
-import type { KubeClient, WriteResult } from "../kube/types.ts";
+import type { KubeClient, Ref, WriteResult } from "../kube/types.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { makeLimiters } from "../runtime/limiter.ts";
 import { type TokenBlock, nextBlock } from "./block.ts";
@@ -53,8 +53,8 @@ export const sequenceState = (sequence: FencedSequence | undefined, resource: Re
 const maxRounds = 6;
 /** Maximum random delay between retries, to separate conflicting replicas. */
 const maxJitterMs = 50;
-/** Size of the LRU cache of sequences. A miss costs one read. */
-const maxCached = 10_000;
+/** Size of the LRU cache of sequences. It only has to cover the delay of the watch. */
+const maxCached = 256;
 
 export interface StatusStoreDeps {
   client: Pick<KubeClient, "get" | "create" | "updateStatus">;
@@ -62,6 +62,8 @@ export interface StatusStoreDeps {
   issuer: string;
   clock: Pick<Clock, "sleep">;
   random: Pick<Random, "float">;
+  /** The watch cache. It saves reads, and a conflict after another replica's reservation. */
+  watched?: { get(ref: Ref): FencedSequence | undefined };
 }
 
 type Next =
@@ -108,7 +110,13 @@ const unsealAt =
       ? { base: found.base, ceiling: at, sealed: false }
       : undefined;
 
-export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDeps): SequenceStore => {
+export const makeStatusStore = ({
+  client,
+  issuer,
+  clock,
+  random,
+  watched,
+}: StatusStoreDeps): SequenceStore => {
   const known = new Map<ResourceKey, FencedSequence>();
   /** Serializes this process's calls for each resource, which would otherwise conflict. */
   const perResource = makeLimiters(1);
@@ -120,6 +128,12 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
       if (known.size <= maxCached) break;
       known.delete(oldest);
     }
+  };
+
+  const newestCached = (resource: ResourceKey): FencedSequence | undefined => {
+    const [own, seen] = [known.get(resource), watched?.get({ name: sequenceName(resource) })];
+    if (own === undefined || seen === undefined) return own ?? seen;
+    return BigInt(own.metadata.resourceVersion) > BigInt(seen.metadata.resourceVersion) ? own : seen;
   };
 
   const fetch = async (resource: ResourceKey, signal?: AbortSignal): Promise<FencedSequence | undefined> => {
@@ -169,7 +183,7 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
     let message = "";
     for (let round = 0; round < maxRounds; round += 1) {
       if (round > 1) await clock.sleep(random.float() * maxJitterMs, signal);
-      const cached = known.get(resource);
+      const cached = round === 0 ? newestCached(resource) : undefined;
       let step = next(cached ?? (await fetch(resource, signal)), resource, count, atLeast);
       if (step.kind === "answer" && cached !== undefined)
         step = next(await fetch(resource, signal), resource, count, atLeast);
@@ -204,11 +218,14 @@ export const makeStatusStore = ({ client, issuer, clock, random }: StatusStoreDe
     signal?: AbortSignal,
   ): Promise<SequenceState> => {
     let message = "";
+    const creates = plan({ state: "missing" }) !== undefined;
+    // If the sequence exists after all, the creation fails and the next round reads it.
+    const seemsNew = creates && watched !== undefined && newestCached(resource) === undefined;
     for (let round = 0; round < maxRounds; round += 1) {
       if (round > 1) await clock.sleep(random.float() * maxJitterMs, signal);
-      let sequence = await fetch(resource, signal);
+      let sequence = round === 0 && seemsNew ? undefined : await fetch(resource, signal);
       if (sequence === undefined) {
-        if (plan({ state: "missing" }) === undefined) return { state: "missing" };
+        if (!creates) return { state: "missing" };
         const made = await make(resource, signal);
         if (made.outcome !== "ok") {
           message = made.message;

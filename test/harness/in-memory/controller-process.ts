@@ -1,4 +1,4 @@
-/** Wires a coordinator and controller to shared watches, like src/server/serve.ts but without HTTP servers. */
+/** Wires a coordinator and controller to shared watches, like src/server/parts.ts. */
 import type { FencedResource } from "../../../src/api/fenced-resource.ts";
 import type { FencedSequence } from "../../../src/api/fenced-sequence.ts";
 import type { LeaseObject } from "../../../src/api/lease.ts";
@@ -85,7 +85,7 @@ export const startProcess = (options: ProcessOptions) => {
       controller.regressed();
     },
   });
-  const store = makeStatusStore({ client, issuer, clock, random });
+  const store = makeStatusStore({ client, issuer, clock, random, watched: sequences });
   const storeOf = (spec: Pick<ResourceSpec, "store">) => (spec.store === "Status" ? store : undefined);
   const shared = { leases: makeLeases(client), storeOf, boundaries, clock, random, log, metrics };
   const controller = makeController({

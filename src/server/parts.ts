@@ -1,0 +1,122 @@
+/** Connects the coordinator and controller to their shared watches, token stores and boundaries. */
+import { type DriverOverrides, startBoundaries } from "../boundary/registry.ts";
+import { makeController } from "../controller/resource/controller.ts";
+import { makeCoordinator } from "../coordinator/coordinator.ts";
+import { makeLeaseCache } from "../coordinator/lease-cache.ts";
+import { makeResourceReader, makeStateReader } from "../coordinator/resources.ts";
+import { makeTaskResources } from "../coordinator/task-resource.ts";
+import { makePeerWaiters } from "../coordinator/peer-waiters.ts";
+import { makeWaiterStatus } from "../coordinator/waiter-status.ts";
+import { makeWaitingEvents } from "../coordinator/wait-events.ts";
+import type { ResourceSpec } from "../core/resource.ts";
+import { makeEventRecorder } from "../kube/events.ts";
+import { makeLeases } from "../kube/leases.ts";
+import type { KubeClient } from "../kube/types.ts";
+import { centralLogin, makeCentral } from "../token-store/central.ts";
+import { saveHistory } from "../postgres/statements/history.ts";
+import { makePostgresStore } from "../token-store/postgres.ts";
+import { makeStatusStore } from "../token-store/status.ts";
+import { makeTasks } from "../task-store/tasks.ts";
+import { makeWatches, type WatchDeps, type Watches } from "./watches.ts";
+import type { Certificates } from "../certificates/certificates.ts";
+
+/** Dependencies shared by all server components. */
+export interface Base extends WatchDeps {
+  client: KubeClient;
+}
+
+/** Creates the token stores: FencedSequence status and, if configured, the installation's database. */
+const makeStores = ({ config, client, clock, random }: Base, issuer: string, { sequences }: Watches) => {
+  const status = makeStatusStore({ client, issuer, clock, random, watched: sequences });
+  const central =
+    config.database === undefined ? undefined : makeCentral(centralLogin(config, client), clock);
+  const postgres =
+    central === undefined ? undefined : makePostgresStore({ database: central, issuer, clock, random });
+  return {
+    storeOf: ({ store }: Pick<ResourceSpec, "store">) => (store === "Status" ? status : postgres),
+    central,
+    end: async () => central?.end(),
+  };
+};
+
+/** Coordinator and controller, over the same watches, stores and boundaries. */
+export const makeParts = (
+  base: Base,
+  { issuer, replica, certificates }: ReplicaContext,
+  local: { drivers: DriverOverrides } | undefined,
+) => {
+  const { config, client, clock } = base;
+  const cache = makeLeaseCache(clock);
+  const watches = makeWatches(base, cache, {
+    changed(resource) {
+      peers.update(resource);
+      controller.changed(resource);
+    },
+    keyChanged: (resource, lease) => controller.keyChanged(resource, lease),
+    inNamespace: (namespace) => certificates.changed(namespace),
+    regressed: () => controller.regressed(),
+  });
+  const { resources } = watches;
+  const stores = makeStores(base, issuer, watches);
+  const events = makeEventRecorder({ ...base, controller: "fenceline", instance: replica });
+  const shared = {
+    ...base,
+    leases: makeLeases(client),
+    storeOf: stores.storeOf,
+    boundaries: startBoundaries(
+      {
+        ...base,
+        issuer,
+        namespace: config.namespace,
+        database: stores.central,
+        transport: local === undefined ? base.transport : undefined,
+        s3Endpoints: config.s3?.allowedEndpoints,
+      },
+      local?.drivers,
+    ),
+  };
+  const { central } = stores;
+  const controller = makeController({
+    ...shared,
+    events,
+    issuer,
+    caches: watches,
+    saveHistory:
+      central && ((resource, entries, signal) => central.run(saveHistory(resource, entries), { signal })),
+  });
+  const waiters = makeWaiterStatus({ ...base, replica });
+  const source = { client, watched: resources, namespaces: config.watchNamespaces };
+  const reading = { ...shared, resources: makeResourceReader(source), cache };
+  const peers = makePeerWaiters({ replica, clock, cache, resources });
+  const coordinator = makeCoordinator(reading, {
+    peers,
+    onWaiting: waiters.note,
+    onWait: makeWaitingEvents({ events, resources }),
+  });
+  const taskResources = makeTaskResources(reading);
+  const tasks = makeTasks({ ...base, events, resources: taskResources });
+  const state = makeStateReader(source, { cache, clock, coordinator });
+  return {
+    cache,
+    watches,
+    stores,
+    events,
+    shared,
+    reading,
+    controller,
+    waiters,
+    coordinator,
+    state,
+    tasks,
+    taskResources,
+  };
+};
+
+export type Parts = ReturnType<typeof makeParts>;
+
+/** Identifies this replica and its cluster. */
+export interface ReplicaContext {
+  issuer: string;
+  replica: string;
+  certificates: Certificates;
+}
