@@ -285,7 +285,8 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
     name: "events",
     metrics: options.metrics,
     reconcile: writeNext,
-    concurrency: 2,
+    // Enough to keep up with the resource controller when every reconcile records an event.
+    concurrency: 4,
     clock,
     random,
     log,

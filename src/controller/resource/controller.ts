@@ -18,7 +18,7 @@ import { startKeyCleanup } from "./key-cleanup.ts";
 import { observeLease } from "./lease.ts";
 import { makeMemory, type Memory } from "./memory.ts";
 import { latest, reconcileResource } from "./reconcile.ts";
-import { afterRenewal } from "./settled.ts";
+import { afterLeaseChange } from "./settled.ts";
 import { prepareStandbys } from "./sequence-standby.ts";
 
 export interface Controller {
@@ -92,7 +92,7 @@ export const makeController = (deps: ControllerDeps): Controller => {
         const lease = cachedLease(caches, resource);
         const memory = getMemory(key);
         if (lease !== undefined) observeLease({ deps, object, memory }, lease);
-        memory.settled = afterRenewal(memory.settled, lease?.view, clock.mono());
+        memory.settled = afterLeaseChange(memory.settled, lease?.view, clock.mono());
         if (memory.settled !== undefined) return;
       }
       queue?.add(key);

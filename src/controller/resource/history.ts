@@ -28,6 +28,7 @@ type HistoryContext = Pick<ReconcileContext, "deps" | "object" | "memory">;
 
 /** Drops the watched holders that the status shows from grant to end. */
 const dropReported = ({ object, memory: { watchedHolders } }: HistoryContext): void => {
+  if (watchedHolders === undefined) return;
   for (const { token, until, refused } of buildHistory(object.status)) {
     const watched = token === null ? undefined : watchedHolders.get(token);
     if (token === null || watched === undefined) continue;
@@ -39,7 +40,9 @@ const dropReported = ({ object, memory: { watchedHolders } }: HistoryContext): v
 /** Call for every version of the Lease. Standbys do so too, to cover the time between two leaders. */
 export const watchHolders = (context: HistoryContext, { view }: FencedLease): void => {
   const { deps, memory } = context;
+  if (view.holder !== undefined) memory.watchedHolders ??= new Map();
   const { watchedHolders, watchedToken } = memory;
+  if (watchedHolders === undefined) return;
   const last = watchedHolders.get(String(watchedToken));
   const end = view.ended.find(({ holder }) => holder === last?.holder);
   if (last?.until === null && end !== undefined)
@@ -71,6 +74,7 @@ export const watchHolders = (context: HistoryContext, { view }: FencedLease): vo
 /** Removes and returns the watched holders that the status has skipped or left without an end. */
 const takeMissed = (context: HistoryContext): HistoryEntry[] => {
   const { watchedHolders } = context.memory;
+  if (watchedHolders === undefined) return [];
   dropReported(context);
   const reported = parseOptionalToken(context.object.status?.tokens?.granted) ?? 0n;
   const missed = [...watchedHolders].filter(([token]) => BigInt(token) < reported);
@@ -91,6 +95,7 @@ const save = (
   entries: readonly HistoryEntry[],
 ): void => {
   if (deps.saveHistory === undefined) return;
+  memory.unsavedHolders ??= new Map();
   const unsaved = memory.unsavedHolders;
   for (const entry of entries)
     if (entry.token !== null && (entry.until !== null || !unsaved.get(entry.token)?.until))

@@ -21,14 +21,8 @@ import {
 } from "../../api/names.ts";
 import { leaseFormat } from "../../core/lease.ts";
 import { leaseKind } from "../../kube/kinds.ts";
-import {
-  emptyLease,
-  type FencedLease,
-  type Leases,
-  readLease,
-  type ResourceName,
-} from "../../kube/leases.ts";
-import type { Draft, KubeClient, WriteResult } from "../../kube/types.ts";
+import { emptyLease, type FencedLease, readLease, type ResourceName } from "../../kube/leases.ts";
+import type { Draft, WriteResult } from "../../kube/types.ts";
 import { cachedLease, type ReconcileContext } from "./context.ts";
 import { watchHolders } from "./history.ts";
 import { recordLease } from "./memory.ts";
@@ -92,12 +86,14 @@ const writeError = (what: string, result: { outcome: string; message?: string })
   new Error(`cannot ${what}: ${result.outcome}${result.message === undefined ? "" : `: ${result.message}`}`);
 
 /** Finds, creates or adopts the Lease. Throws if the reconcile must be retried. */
-const bindLease = async (
-  { leases, client }: { leases: Leases; client: Pick<KubeClient, "update"> },
-  resource: ResourceName,
-  cached: FencedLease | undefined,
-  signal: AbortSignal,
-): Promise<Binding> => {
+const bindLease = async ({ deps, object, resource, memory, signal }: ReconcileContext): Promise<Binding> => {
+  const { leases, client } = deps;
+  const cached = cachedLease(deps.caches, resource);
+  // A new resource rarely has a Lease, so creating first saves a read.
+  if (cached === undefined && object.status === undefined && memory.observation === undefined) {
+    const made = await leases.create(resource, signal);
+    if (made.outcome !== "exists") return toBinding(made, "create the Lease", resource);
+  }
   // The watch covers only labeled Leases, so an unlabeled one may exist despite a cache miss.
   const lease = cached ?? (await leases.get(resource, signal));
   if (lease === undefined) {
@@ -135,8 +131,7 @@ export const observeLease = (
 };
 
 export const reconcileLease = async (context: ReconcileContext): Promise<Binding> => {
-  const { deps, resource, signal } = context;
-  const binding = await bindLease(deps, resource, cachedLease(deps.caches, resource), signal);
+  const binding = await bindLease(context);
   if (binding.kind === "bound") observeLease(context, binding.lease);
   return binding;
 };

@@ -28,11 +28,11 @@ export interface Memory {
   /** The holder history as last recorded. */
   history: readonly HistoryEntry[] | undefined;
   /** Holders seen by the Lease watch that the status does not yet show in full, by token. */
-  watchedHolders: Map<string, HistoryEntry>;
+  watchedHolders: Map<string, HistoryEntry> | undefined;
   /** The highest token ever added to `watchedHolders`. */
   watchedToken: Token;
   /** Entries that the database has not confirmed, by token. */
-  unsavedHolders: Map<string, HistoryEntry>;
+  unsavedHolders: Map<string, HistoryEntry> | undefined;
   observation: Observation | undefined;
   settled: Settled | undefined;
   /** The Lease record last reported as expired: it counts as expired until the record changes. */
@@ -93,9 +93,9 @@ export const makeMemory = (): Memory => ({
   names: empty,
   forcedBy: empty,
   history: undefined,
-  watchedHolders: new Map(),
+  watchedHolders: undefined,
   watchedToken: noToken,
-  unsavedHolders: new Map(),
+  unsavedHolders: undefined,
   observation: undefined,
   settled: undefined,
   expired: undefined,

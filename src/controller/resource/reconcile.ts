@@ -75,17 +75,24 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     scope,
     events: [...sequence.events, ...boundary.events, ...events],
   };
-  const dueAt = await reconcileStatus(context, hasKeys ? summarizeKeys(context, outcome) : outcome);
+  const [writeAt, ...expiries] = await reconcileStatus(
+    context,
+    hasKeys ? summarizeKeys(context, outcome) : outcome,
+  );
   const now = deps.clock.mono();
   // Compare later versions with the one that the watch has delivered, and only if this reconcile was based on it.
   const view = cachedLease(deps.caches, resource)?.view;
+  const isWriteDeferred = writeAt !== undefined;
   const isCurrent =
-    view?.holder !== undefined && view.resourceVersion === boundary.lease?.view.resourceVersion;
+    view !== undefined &&
+    (view.holder !== undefined || isWriteDeferred) &&
+    view.resourceVersion === boundary.lease?.view.resourceVersion;
   if (isCurrent && !isUnhealthy(findings) && memory.expired !== memory.observation?.record)
-    memory.settled = { view, until: after(memory.checked?.at ?? now, checkIntervalMs) };
+    memory.settled = { view, until: after(memory.checked?.at ?? now, checkIntervalMs), isWriteDeferred };
   return {
     requeueAfterMs: soonest(now, [
-      ...dueAt,
+      writeAt,
+      ...expiries,
       sequence.trouble?.reason === "StoreChanging" ? after(now, storeChangeRequeueMs) : undefined,
       isUnhealthy(findings) ? after(now, unhealthyRequeueMs) : undefined,
       hasKeys || memory.access?.found.kind === "ready" || resource.store === "PostgreSQL"

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { monoTime } from "../../core/time.ts";
 import { readLease } from "../../kube/leases.ts";
-import { afterRenewal } from "./settled.ts";
+import { afterLeaseChange } from "./settled.ts";
 
 const viewAt = (second: number, spec: object = {}) =>
   readLease(
@@ -16,10 +16,18 @@ const viewAt = (second: number, spec: object = {}) =>
     },
     { namespace: "shop", name: "orders" },
   ).view;
-const settled = { view: viewAt(1), until: monoTime(30_000) };
+const settled = { view: viewAt(1), until: monoTime(30_000), isWriteDeferred: false };
 
 test("a renewal needs no reconcile", () => {
-  expect(afterRenewal(settled, viewAt(2), monoTime(0))).toEqual({ ...settled, view: viewAt(2) });
+  expect(afterLeaseChange(settled, viewAt(2), monoTime(0))).toEqual({ ...settled, view: viewAt(2) });
+});
+
+test("a release waits for a deferred status write, but a force-release or boundary change does not", () => {
+  const deferred = { ...settled, isWriteDeferred: true };
+  const view = viewAt(2, { holderIdentity: "" });
+  expect(afterLeaseChange(deferred, view, monoTime(0))).toEqual({ ...deferred, view });
+  for (const change of [{ unclean: true }, { boundary: "other" }, { uid: "other" }])
+    expect(afterLeaseChange(deferred, { ...view, ...change }, monoTime(0))).toBeUndefined();
 });
 
 test.for([
@@ -29,5 +37,5 @@ test.for([
   ["the Lease was deleted", undefined, 0],
   ["a periodic check is due", viewAt(2), 30_000],
 ] as const)("a reconcile is needed if %s", ([, view, now]) => {
-  expect(afterRenewal(settled, view, monoTime(now))).toBeUndefined();
+  expect(afterLeaseChange(settled, view, monoTime(now))).toBeUndefined();
 });

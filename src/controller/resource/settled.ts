@@ -1,26 +1,42 @@
-/** Recognizes renewals that need no reconcile. They are most of the changes that the controller observes. */
+/** Recognizes Lease changes that need no reconcile of their own. They are most of what the controller observes. */
 import { isDeepStrictEqual } from "node:util";
-import type { LeaseView } from "../../core/lease.ts";
+import { grantedToken, type LeaseView } from "../../core/lease.ts";
 import type { MonoTime } from "../../core/time.ts";
 
-/** A held Lease of a healthy resource. The expiry timer of the last reconcile causes the next one. */
+/** The Lease of a healthy resource. The last reconcile has set a timer for its expiry or for a status write. */
 export interface Settled {
   /** The last observed version. */
   view: LeaseView;
   /** When the next periodic check is due. */
   until: MonoTime;
+  /** A rate-limited status write is scheduled, and its reconcile will report all transfers until then. */
+  isWriteDeferred: boolean;
 }
 
-/** Returns the updated state if `view` is only a renewal of the settled Lease, otherwise undefined. */
-export const afterRenewal = (
+/** The fields that a grant or release changes. */
+const ownership = ({ holder, durationSeconds, transitions, credit, ended, note }: LeaseView) => ({
+  holder,
+  durationSeconds,
+  transitions,
+  credit,
+  ended,
+  note,
+});
+
+/** Returns the updated state if `view` can wait for the scheduled reconcile, otherwise undefined. */
+export const afterLeaseChange = (
   settled: Settled | undefined,
   view: LeaseView | undefined,
   now: MonoTime,
 ): Settled | undefined => {
   if (settled === undefined || view === undefined || now >= settled.until) return undefined;
   const { renewTime, resourceVersion } = view;
-  const isRenewal =
+  const allowsTransfer = settled.isWriteDeferred && grantedToken(view) >= grantedToken(settled.view);
+  const canWait =
     renewTime !== settled.view.renewTime &&
-    isDeepStrictEqual({ ...settled.view, renewTime, resourceVersion }, view);
-  return isRenewal ? { ...settled, view } : undefined;
+    isDeepStrictEqual(
+      { ...settled.view, ...(allowsTransfer && ownership(view)), renewTime, resourceVersion },
+      view,
+    );
+  return canWait ? { ...settled, view } : undefined;
 };

@@ -98,7 +98,7 @@ export const reconcileStatus = async (
   const now = deps.clock.mono();
   const expiry = checkExpiry(memory, lease?.view, resource.durationSeconds, now);
   const waiters = sumWaiters(object.status?.waitersByReplica, memory.heartbeats, now);
-  memory.heartbeats = waiters.heartbeats;
+  if (memory.heartbeats.size + waiters.heartbeats.size > 0) memory.heartbeats = waiters.heartbeats;
   const names = collectHolderNames(object.status, memory.names);
   const { status, changes } = buildStatus({
     ...found,

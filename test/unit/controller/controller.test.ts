@@ -37,6 +37,7 @@ describe("a new resource", () => {
       "update fencedsequences/status": 1,
       "update fencedresources/status": 1,
     });
+    expect(world.api.counts({ client: "one" })).not.toHaveProperty("get leases");
     expect(world.reasons(process)).toEqual(["GuaranteeChanged"]);
     expect(process.emitted[0]?.note).toContain("reduces overlap, does not exclude it");
   });
