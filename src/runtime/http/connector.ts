@@ -1,7 +1,7 @@
 /** Pooled HTTPS connections to a Fenceline server, with a CA and bearer token that may rotate. */
 import { Agent } from "node:https";
 import type { Duplex } from "node:stream";
-import { connect } from "node:tls";
+import { connect, createSecureContext } from "node:tls";
 import { messageOf } from "../../core/message.ts";
 import { fs } from "../builtin.ts";
 import { systemCaCertificates } from "../tls/authorities.ts";
@@ -96,8 +96,8 @@ export const makeConnector = (
         // A holder of many keys renews in bursts, and each connection beyond this limit costs a TLS handshake.
         maxFreeSockets: 128,
         timeout: idleMs,
-        minVersion: "TLSv1.2",
-        ca: ca || systemCaCertificates(),
+        // Without a shared context, each connection parses the certificates again.
+        secureContext: createSecureContext({ minVersion: "TLSv1.2", ca: ca || systemCaCertificates() }),
       }),
     };
     if (dial !== undefined)
