@@ -1836,6 +1836,9 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name }}
+            # Otherwise V8 sizes its young generation from the memory limit, at up to 128 MiB.
+            - name: NODE_OPTIONS
+              value: --max-semi-space-size=4
           ports:
             - { name: https, containerPort: 8443 }
             - { name: ops, containerPort: 9464 }
@@ -2070,6 +2073,9 @@ spec:
           - UPDATE
         resources:
           - leases
+  matchConditions:
+    - name: not-routine
+      expression: "!((request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']) && oldObject != null && object.metadata.?labels[?'fenceline.dev/resource'].orValue('') != '' && object.metadata.?labels[?'fenceline.dev/resource'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/resource'].orValue('') && object.metadata.?annotations[?'fenceline.dev/credit-uid'] == oldObject.metadata.?annotations[?'fenceline.dev/credit-uid'] && object.metadata.?annotations[?'fenceline.dev/token-ceiling'].orValue('').matches('^[1-9][0-9]{0,17}$') && object.metadata.?annotations[?'fenceline.dev/token'].orValue('').matches('^[1-9][0-9]{0,17}$') && (object.metadata.?annotations[?'fenceline.dev/token'].orValue('') == oldObject.metadata.?annotations[?'fenceline.dev/token'].orValue('') || string(int(object.metadata.?annotations[?'fenceline.dev/token'].orValue('')) - 1) == oldObject.metadata.?annotations[?'fenceline.dev/token'].orValue('')))"
   variables:
     - name: ours
       expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']

@@ -24,6 +24,9 @@ spec:
           - UPDATE
         resources:
           - leases
+  matchConditions:
+    - name: not-routine
+      expression: "!((request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']) && oldObject != null && object.metadata.?labels[?'fenceline.dev/resource'].orValue('') != '' && object.metadata.?labels[?'fenceline.dev/resource'].orValue('') == oldObject.metadata.?labels[?'fenceline.dev/resource'].orValue('') && object.metadata.?annotations[?'fenceline.dev/credit-uid'] == oldObject.metadata.?annotations[?'fenceline.dev/credit-uid'] && object.metadata.?annotations[?'fenceline.dev/token-ceiling'].orValue('').matches('^[1-9][0-9]{0,17}$') && object.metadata.?annotations[?'fenceline.dev/token'].orValue('').matches('^[1-9][0-9]{0,17}$') && (object.metadata.?annotations[?'fenceline.dev/token'].orValue('') == oldObject.metadata.?annotations[?'fenceline.dev/token'].orValue('') || string(int(object.metadata.?annotations[?'fenceline.dev/token'].orValue('')) - 1) == oldObject.metadata.?annotations[?'fenceline.dev/token'].orValue('')))"
   variables:
     - name: ours
       expression: request.userInfo.username in ['system:serviceaccount:fenceline-system:fenceline-controller']

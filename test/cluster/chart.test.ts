@@ -9,6 +9,7 @@ import { chart, template } from "../../deploy/render.ts";
 import { gatewayConfig } from "../../src/api/gateway-config.ts";
 import { buildTools } from "../harness/local-cluster/build.ts";
 import { sharedCluster } from "../harness/local-cluster/shared.ts";
+import { chartNodeOptions } from "../support/fenceline/install.ts";
 import { installAndEnforcePolicies } from "./policies/support.ts";
 
 const cluster = sharedCluster();
@@ -201,6 +202,14 @@ test("every value affects the manifests, and the API server accepts them", async
   expect(changed.size).toBeGreaterThan(Object.keys(values).length);
   await expectAccepted([...base, ...changed]);
 }, 300_000);
+
+test("NODE_OPTIONS in extraEnv replaces the default, because server-side apply rejects duplicates", () => {
+  const render = (...args: string[]) => template(helm, args).match(/(?<=name: NODE_OPTIONS\s+value: ).*/g);
+  expect(render()).toEqual([chartNodeOptions]);
+  expect(render("--set=extraEnv[0].name=NODE_OPTIONS,extraEnv[0].value=--no-warnings")).toEqual([
+    "--no-warnings",
+  ]);
+});
 
 test("works as a subchart that receives `global` and `enabled`", async () => {
   const parent = path.join(directory, "platform");

@@ -41,6 +41,15 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name }}
+            {{- $hasNodeOptions := false }}
+            {{- range .Values.extraEnv }}
+            {{- if eq .name "NODE_OPTIONS" }}{{ $hasNodeOptions = true }}{{ end }}
+            {{- end }}
+            {{- if not $hasNodeOptions }}
+            # Otherwise V8 sizes its young generation from the memory limit, at up to 128 MiB.
+            - name: NODE_OPTIONS
+              value: --max-semi-space-size=4
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

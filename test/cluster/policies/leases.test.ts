@@ -1,5 +1,7 @@
-import { beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { leaderLease, leaseAnnotations, resourceLabel, systemNamespace } from "../../../src/api/names.ts";
+import { leasePolicy } from "../../../src/manifests/lease-policies.ts";
+import { manifest } from "../../../src/manifests/policy.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { kubectlWith, expectRejection, asFenceline } from "../crds/support.ts";
 import {
@@ -163,9 +165,37 @@ describe("Fenceline's service account", () => {
     );
   });
 
+  test("has renewals and grants admitted by the match condition alone", async () => {
+    const { metadata } = await granted("99");
+    await merge({ metadata: { labels: { copy: ns } } });
+    // For this Lease only, a copy of the policy denies every request that reaches its validations.
+    const copy = manifest({
+      ...leasePolicy("true"),
+      name: ns,
+      objectSelector: { matchLabels: { copy: ns } },
+      validations: [{ expression: "false", message: "reached the validations" }],
+    }).map((object) => ({ ...object, metadata: { name: `${ns}.fenceline.dev` } }));
+    for (const object of copy) {
+      await kubectlWith(cluster, ["create", "-f", "-"], object);
+      onTestFinished(async () => void (await kubectlWith(cluster, ["delete", "-f", "-"], object)));
+    }
+    const update = (token: string) =>
+      merge(
+        {
+          metadata: { annotations: tokenAnnotations(metadata.uid, token) },
+          spec: { leaseDurationSeconds: 9 },
+        },
+        [...asFenceline, "--dry-run=server"],
+      );
+    await expect.poll(() => update("101").catch(String)).toContain("reached the validations");
+    for (const token of ["99", "100"]) expect(await update(token)).toContain("patched");
+  });
+
   test("may raise a token to the maximum", async () => {
     const { metadata } = await granted("9223372036854775806");
-    await merge({ metadata: { annotations: tokenAnnotations(metadata.uid, "9223372036854775807") } });
+    await merge({
+      metadata: { annotations: tokenAnnotations(metadata.uid, "9223372036854775807", "9223372036854775807") },
+    });
     expect((await read()).metadata.annotations?.[leaseAnnotations.token]).toBe("9223372036854775807");
   });
 

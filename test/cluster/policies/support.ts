@@ -45,7 +45,8 @@ export const lease = (
 export const tokenAnnotations = (
   uid: string,
   token: string,
-  ceiling = "9223372036854775807",
+  // Short enough for a routine update, so that each denial also tests the match condition.
+  ceiling = "1024",
 ): Record<string, string> => ({
   [leaseAnnotations.creditUid]: uid,
   [leaseAnnotations.token]: token,

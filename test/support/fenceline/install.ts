@@ -17,6 +17,9 @@ import { type Certificate, makeCertificate } from "../../harness/fault-proxy/cer
 const root = path.join(import.meta.dirname, "../../..");
 export const fenceline = path.join(root, "bin/fenceline.js");
 
+/** The NODE_OPTIONS that the chart sets for the controller. */
+export const chartNodeOptions = "--max-semi-space-size=4";
+
 /** Applies the CRDs, policies and roles, and waits until they take effect. */
 export const install = async (cluster: Cluster): Promise<void> => {
   await cluster.kubectl(["apply", "--server-side", "--force-conflicts", "-f", path.join(root, "crds")]);
@@ -156,7 +159,7 @@ export const startController = async (
     process.execPath,
     [options.program ?? fenceline, "controller", "--config", file("config.yaml")],
     {
-      env: childEnvironment(),
+      env: childEnvironment({ NODE_OPTIONS: chartNodeOptions }),
       stdio: ["ignore", "ignore", "pipe"],
     },
   );

@@ -1,0 +1,136 @@
+/** Admission policies for creating and updating Leases. `ours` is CEL that matches Fenceline's accounts. */
+import { leaderLease, leaseAnnotations, resourceLabel } from "../api/names.ts";
+import { tokenPattern } from "../api/text.ts";
+import { annotationValue, both, cel, type Policy, same } from "./policy.ts";
+
+const leases = (operations: string[]) => [
+  { group: "coordination.k8s.io", version: "v1", resources: ["leases"], operations },
+];
+
+/** CEL: a Lease's resource label, or "" if it is missing. */
+const label = (object: "object" | "oldObject") =>
+  `${object}.metadata.?labels[?${cel(resourceLabel)}].orValue('')`;
+
+const holder = (object: "object" | "oldObject") => `${object}.?spec.?holderIdentity.orValue('')`;
+
+/** CEL: the variable is empty or a valid token. */
+const wellFormed = (variable: string) =>
+  `variables.${variable} == '' || variables.${variable}.matches(${cel(tokenPattern)}) && (size(variables.${variable}) < 19 || variables.${variable} <= '9223372036854775807')`;
+
+/**
+ * CEL: an update by Fenceline that keeps the label and range uid, and keeps or increments a valid token. Such an update
+ * passes every validation of {@link leasePolicy}, so extend this condition when adding one. Recognizing it in a match
+ * condition converts the objects for CEL once instead of three times.
+ */
+const isRoutineLeaseUpdate = (ours: string): string => {
+  const { token, ceiling, creditUid } = leaseAnnotations;
+  const [next, previous] = [annotationValue("object", token), annotationValue("oldObject", token)];
+  const shortToken = cel("^[1-9][0-9]{0,17}$");
+  return both(
+    `(${ours})`,
+    "oldObject != null",
+    `${label("object")} != ''`,
+    `${label("object")} == ${label("oldObject")}`,
+    same(`metadata.?annotations[?${cel(creditUid)}]`),
+    `${annotationValue("object", ceiling)}.matches(${shortToken})`,
+    `${next}.matches(${shortToken})`,
+    `(${next} == ${previous} || string(int(${next}) - 1) == ${previous})`,
+  );
+};
+
+/** Restricts who writes the Leases of resources, and enforces their invariants. */
+export const leasePolicy = (ours: string): Policy => {
+  const { token, ceiling, creditUid, resource } = leaseAnnotations;
+  return {
+    name: "leases",
+    comment:
+      "Only Fenceline writes the Leases of fenced resources. They are created empty and their token never decreases. Deleting one is allowed and only leaves a gap in the tokens.",
+    rules: leases(["CREATE", "UPDATE"]),
+    // Matches if either the old or the new object carries the label, so that it can be neither added nor removed.
+    objectSelector: { matchExpressions: [{ key: resourceLabel, operator: "Exists" }] },
+    matchConditions: [{ name: "not-routine", expression: `!(${isRoutineLeaseUpdate(ours)})` }],
+    variables: [
+      { name: "ours", expression: ours },
+      {
+        // Allow the garbage collector to remove its finalizer and a storage migration to rewrite the object. Neither
+        // changes protocol state, and a terminating Lease counts as absent.
+        name: "harmless",
+        expression: both(
+          "oldObject != null",
+          same("?spec"),
+          same("metadata.?labels"),
+          same("metadata.?annotations"),
+          `(has(oldObject.metadata.deletionTimestamp) || ${same("metadata.?finalizers")} && ${same("metadata.?ownerReferences")})`,
+        ),
+      },
+      { name: "fenced", expression: `oldObject != null && ${label("oldObject")} != ''` },
+      { name: "token", expression: annotationValue("object", token) },
+      { name: "ceiling", expression: annotationValue("object", ceiling) },
+      { name: "oldToken", expression: `oldObject == null ? '' : ${annotationValue("oldObject", token)}` },
+      {
+        name: "credited",
+        expression: `variables.fenced && ${annotationValue("oldObject", creditUid)} == string(oldObject.metadata.uid)`,
+      },
+      { name: "wellFormed", expression: `(${wellFormed("token")}) && (${wellFormed("ceiling")})` },
+    ],
+    validations: [
+      {
+        expression: "variables.ours || variables.harmless",
+        messageExpression: `'Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release ' + object.metadata.namespace + '/' + ${annotationValue("object", resource)} + ' --force --reason ..."'`,
+        message: `Leases with the label ${resourceLabel} are written only by Fenceline: force-release the resource with "fenceline release --force"`,
+        reason: "Forbidden",
+      },
+      {
+        expression: "variables.wellFormed",
+        message: `${token} and ${ceiling} must be decimal strings from 0 to 9223372036854775807 without sign or leading zero`,
+        reason: "Invalid",
+      },
+      {
+        expression: `variables.fenced || ${holder("object")} == '' && variables.token == ''`,
+        message:
+          "a Lease of a fenced resource starts without a holder and without a token: create it empty, then acquire",
+        reason: "Invalid",
+      },
+      {
+        expression: `oldObject == null || variables.fenced || ${holder("oldObject")} == ''`,
+        message: "a Lease that has a holder cannot be adopted: wait until it is free, or delete it",
+        reason: "Invalid",
+      },
+      {
+        expression: `${label("object")} != '' && (!variables.fenced || ${label("object")} == ${label("oldObject")})`,
+        message: `the label ${resourceLabel} is immutable: delete the Lease instead`,
+        reason: "Invalid",
+      },
+      {
+        expression: `!variables.credited || ${annotationValue("object", creditUid)} == ${annotationValue("oldObject", creditUid)}`,
+        message: `${creditUid} is immutable: it binds the reserved token range to this Lease`,
+        reason: "Invalid",
+      },
+      {
+        // The leading zero makes a missing token 0 and changes no other.
+        expression:
+          "!variables.credited || !variables.wellFormed || int('0' + variables.token) >= int('0' + variables.oldToken)",
+        messageExpression: `'${token} cannot decrease from ' + variables.oldToken + ' to ' + (variables.token == '' ? 'nothing' : variables.token) + ': tokens must keep increasing'`,
+        message: `${token} cannot decrease: tokens must keep increasing`,
+        reason: "Invalid",
+      },
+    ],
+  };
+};
+
+/** Prevents Fenceline's accounts from writing unrelated Leases. */
+export const ownLeasePolicy = (ours: string, systemNamespace: string): Policy => ({
+  name: "own-leases",
+  comment: "Fenceline's accounts write only the Leases of fenced resources and the leader election Lease.",
+  rules: leases(["CREATE", "UPDATE"]),
+  // A labeled Lease always passes, and a selector is much cheaper than evaluating the policy for every renewal.
+  objectSelector: { matchExpressions: [{ key: resourceLabel, operator: "DoesNotExist" }] },
+  matchConditions: [{ name: "ours", expression: ours }],
+  validations: [
+    {
+      expression: `object.metadata.?labels[?${cel(resourceLabel)}].hasValue() || object.metadata.namespace == ${cel(systemNamespace)} && object.metadata.name == ${cel(leaderLease)}`,
+      message: `Fenceline writes only Leases with the label ${resourceLabel}, and ${leaderLease} in ${systemNamespace}`,
+      reason: "Forbidden",
+    },
+  ],
+});
