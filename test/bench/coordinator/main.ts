@@ -2,20 +2,22 @@
  * Compares handover and crash takeover latency with client-go leader election at its default timings. Everything
  * shares one machine, so only the ratios are meaningful.
  *
- *     node test/bench/coordinator/main.ts [--rounds 300] [--takeovers 5]
+ *     node test/bench/coordinator/main.ts [--rounds 500] [--takeovers 5] [--program bin/fenceline.js]
  */
 import { parseArgs } from "node:util";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import type { Caller } from "../../support/fenceline/caller.ts";
-import { granted, startReplicas } from "../cluster.ts";
+import { connectClient, granted, startReplicas } from "../cluster.ts";
 import { buildPeer, type LeaderSignal, takeover } from "../clientgo/peer.ts";
 import { quantile, table } from "../support.ts";
+import { makeBareHandover, makeHandover } from "./handover.ts";
 
 const { values } = parseArgs({
   options: {
-    rounds: { type: "string", default: "300" },
+    rounds: { type: "string", default: "500" },
     takeovers: { type: "string", default: "5" },
+    program: { type: "string" },
   },
 });
 const rounds = Number(values.rounds);
@@ -23,22 +25,39 @@ const takeovers = Number(values.takeovers);
 /** Matches client-go's default lease duration for a fair comparison. */
 const leaseSeconds = 15;
 
-/** Milliseconds from sending the release until the waiter receives its grant. */
-const handOver = async (from: Caller, to: Caller, resource: string, timedOut = 0): Promise<number> => {
-  const held = await granted(from, resource, 30_000);
-  await Promise.all(Array.from({ length: timedOut }, () => to.acquire(resource, { waitMs: 10 })));
-  const next = granted(to, resource, 30_000);
-  for (;;) {
-    const state = await to.get(`/v1/namespaces/${resource.replace("/", "/resources/")}`);
-    if (Number(state.body["waiters"]) > 0) break;
-  }
-  const sent = performance.now();
-  const released = from.release(resource, held);
-  const got = await next;
-  const took = performance.now() - sent;
-  await released;
-  await to.release(resource, got);
-  return took;
+/** Unmeasured rounds, in which the replicas open connections and compile their code. */
+const warmUpRounds = 50;
+
+/** Alternates between the kinds of handover, and returns the durations of each. */
+const measureHandovers = async (lab: Lab, callers: readonly [Caller, Caller], namespace: string) => {
+  await using admin = connectClient(lab.kubeconfig);
+  const watching = new AbortController();
+  const kinds = [
+    {
+      name: "bare PUT, watch event and PUT",
+      every: 1,
+      run: await makeBareHandover(admin.transport, namespace, watching.signal),
+    },
+    { name: "handover to a waiter", every: 1, run: await makeHandover(callers, `${namespace}/r0`) },
+    {
+      name: "after waits of 30 ms timed out",
+      every: 1,
+      run: await makeHandover(callers, `${namespace}/r14`, 30),
+    },
+    // After one second, a replica has reported the waiter to the other one.
+    {
+      name: "after waits of 1.1 s timed out",
+      every: 5,
+      run: await makeHandover(callers, `${namespace}/r15`, 1100),
+    },
+  ].map((kind) => ({ ...kind, durations: [] as number[] }));
+  for (let round = -warmUpRounds; round < rounds; round += 1)
+    for (const { run, durations } of kinds.filter(({ every }) => round % every === 0)) {
+      const took = await run();
+      if (round >= 0) durations.push(took);
+    }
+  watching.abort();
+  return kinds;
 };
 
 /** Milliseconds from the holder's last renewal response until the next grant, without a release. */
@@ -70,13 +89,7 @@ const latencies = async (lab: Lab, callers: readonly [Caller, Caller], namespace
         ),
       ),
     );
-  const over: number[] = [];
-  const afterTimeouts: number[] = [];
-  for (let round = 0; round < rounds; round += 1) {
-    const [from, to] = round % 2 ? [first, second] : [second, first];
-    over.push(await handOver(from, to, `${namespace}/r0`));
-    afterTimeouts.push(await handOver(from, to, `${namespace}/r15`, 2));
-  }
+  const handovers = await measureHandovers(lab, callers, namespace);
   const peerOver = (await peers("SIGTERM")).map(({ takeoverMs }) => takeoverMs);
   const [silent, peerKilled, peerStopped] = await Promise.all([
     Promise.all(
@@ -97,8 +110,7 @@ const latencies = async (lab: Lab, callers: readonly [Caller, Caller], namespace
   table(
     ["", "min", "median", "p99", "client-go min", "median", "p99", "ratio of medians"],
     [
-      row("hand-over to a waiter", over, peerOver),
-      row("the same after two waiters timed out", afterTimeouts, peerOver),
+      ...handovers.map(({ name, durations }) => row(name, durations, peerOver)),
       row(`takeover after a crash, ${leaseSeconds} s lease`, silent, peerSilent),
     ],
   );
@@ -109,6 +121,6 @@ const latencies = async (lab: Lab, callers: readonly [Caller, Caller], namespace
 };
 
 await using lab = await startApi();
-await using replicas = await startReplicas(lab, leaseSeconds);
-console.log(`${rounds} hand-overs, ${takeovers} takeovers\n`);
+await using replicas = await startReplicas(lab, leaseSeconds, values.program);
+console.log(`${rounds} handovers, ${takeovers} takeovers\n`);
 await latencies(lab, [replicas.leader.caller, replicas.standby.caller], replicas.namespace);

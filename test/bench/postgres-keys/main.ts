@@ -1,6 +1,7 @@
 /**
  * Compares the keyed guard with a hand-written row trigger that locks and compares one row per key. It uses pgbench with
- * prepared statements, four clients and 2,000 live keys.
+ * prepared statements, four clients and 2,000 live keys. In the forms "…-gated", that trigger also takes an advisory
+ * lock and runs once before the statement, as the guard does.
  *
  *     node test/bench/postgres-keys/main.ts [--pairs 7] [--seconds 1] [--no-durable] [--only FORM,…]
  */
@@ -17,7 +18,7 @@ const { values } = parseArgs({
     pairs: { type: "string", default: "7" },
     seconds: { type: "string", default: "1" },
     durable: { type: "boolean", default: true },
-    only: { type: "string", default: "single,transaction,rows,connection" },
+    only: { type: "string", default: "single,transaction,rows,connection,rows-gated,connection-gated" },
   },
 });
 
@@ -31,7 +32,7 @@ await using db = await fencedDatabase(server);
 const keys = 2000;
 const rowsPerKey = 100;
 
-for (const name of ["peer", "guarded", "carried"])
+for (const name of ["peer", "gated", "guarded", "carried"])
   await db.admin.query(`
     create table ${name} (account int, n int, v int not null default 0, primary key (account, n)) with (fillfactor = 45);
     insert into ${name} select a, n from generate_series(1, ${keys}) a, generate_series(1, ${rowsPerKey}) n order by 1, 2;
@@ -57,24 +58,41 @@ await db.admin.query(`
     return null;
   end $$;
   create trigger check_token after insert or update or delete on peer for each row execute function check_token();
+  create function check_gated() returns trigger language plpgsql security definer as $$
+  declare
+    token bigint := current_setting('app.token');
+    key int := coalesce(old.account, token);
+    granted bigint;
+  begin
+    select f.token into granted from public.fence f
+      where account = key and pg_advisory_xact_lock_shared(1, account) is not null for share;
+    if granted is distinct from token or old.account <> new.account then raise exception 'stale token'; end if;
+    return null;
+  end $$;
+  create trigger check_before before update on gated execute function check_gated();
+  create trigger check_row after update on gated for each row execute function check_gated();
   analyze`);
 
 const pick = `\\set account random(1, ${keys})\n\\set n random(1, ${rowsPerKey})\n`;
 const update = (name: string, where: string) => `update ${name} set v = v + 1 where ${where};\n`;
-const sides = (script: (name: string, enter: string) => string) => ({
-  peer: script("peer", "set_config('app.token', :account, true) is not null"),
+const sides = (script: (name: string, enter: string) => string, peer = "peer") => ({
+  peer: script(peer, "set_config('app.token', :account, true) is not null"),
   guarded: script("guarded", "fenceline.enter_key('shop/guarded', :account, :account)"),
+});
+const allRows = (name: string, enter: string) => update(name, `account = :account and (select ${enter})`);
+const connection = (peer: string) => ({
+  peer: update(peer, "account = 1 and n = :n"),
+  guarded: update("carried", "account = 1 and n = :n"),
 });
 const forms = {
   single: sides((name, enter) => update(name, `account = :account and n = :n and (select ${enter})`)),
   transaction: sides(
     (name, enter) => `begin;\nselect ${enter};\n${update(name, "account = :account and n = :n")}commit;\n`,
   ),
-  rows: sides((name, enter) => update(name, `account = :account and (select ${enter})`)),
-  connection: {
-    peer: update("peer", "account = 1 and n = :n"),
-    guarded: update("carried", "account = 1 and n = :n"),
-  },
+  rows: sides(allRows),
+  connection: connection("peer"),
+  "rows-gated": sides(allRows, "gated"),
+  "connection-gated": connection("gated"),
 };
 
 const setup = {
@@ -89,7 +107,7 @@ for (const [name, scripts] of Object.entries(forms).filter(([form]) =>
 )) {
   const costs = { peer: [] as Cost[], guarded: [] as Cost[] };
   for (let pair = 0; pair < Number(values.pairs); pair += 1) {
-    await db.admin.query("vacuum peer, guarded, carried, fence, fenceline.key_mark");
+    await db.admin.query("vacuum peer, gated, guarded, carried, fence, fenceline.key_mark");
     for (const side of pair % 2 === 0 ? (["peer", "guarded"] as const) : (["guarded", "peer"] as const))
       costs[side].push(await measureCost(setup, pick + scripts[side], 4));
   }

@@ -23,7 +23,7 @@ const { values } = parseArgs({
     durable: { type: "boolean", default: false },
     only: {
       type: "string",
-      default: "single,transaction,rows,peer-single,peer-transaction,peer-connection,advance",
+      default: "single,transaction,rows,peer-single,peer-transaction,peer-connection,peer-twice,advance",
     },
   },
 });
@@ -41,7 +41,7 @@ const resource = "shop/bench";
 const token = 42;
 
 // One definition for all tables: LIKE omits the fillfactor, and only a table with free space gets HOT updates.
-const tables = ["plain", "guarded", "peer", "carried"];
+const tables = ["plain", "guarded", "peer", "twice", "carried"];
 for (const name of tables)
   await db.admin.query(`
     create table ${name} (id int primary key, v int not null default 0) with (fillfactor = 45);
@@ -62,7 +62,9 @@ await db.admin.query(`
     if granted is distinct from current_setting('app.token')::bigint then raise exception 'stale token'; end if;
     return null;
   end $$;
-  create trigger check_token after insert or update or delete on peer execute function check_token('${resource}')`);
+  create trigger check_token after insert or update or delete on peer execute function check_token('${resource}');
+  create trigger check_before before update on twice execute function check_token('${resource}');
+  create trigger check_after after update on twice execute function check_token('${resource}')`);
 for (const name of [resource, "shop/carried"]) await db.advance(name, token);
 
 const options = `-c app.token=${token} -c fenceline.tokens=shop/carried:${token}`;
@@ -124,6 +126,13 @@ const forms = [
     title: "connection token, against a hand-written trigger",
     clients: [4],
     plain: single("peer"),
+    guarded: single("carried"),
+  },
+  {
+    name: "peer-twice",
+    title: "the same, with that trigger before and after",
+    clients: [4],
+    plain: single("twice"),
     guarded: single("carried"),
   },
 ];

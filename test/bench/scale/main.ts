@@ -77,7 +77,7 @@ const untilWrites = async (verb: string, resource: string, count: number): Promi
 
 await create(admin, "first");
 await untilWrites("patch", "fencedresources", 1);
-const status = (await admin.list(fencedResourceKind, {})).items[0]?.status;
+const [first] = (await admin.list(fencedResourceKind, {})).items;
 const idleMiB = rssMiB();
 
 /** The five writes that make one resource Ready. */
@@ -94,7 +94,28 @@ const writeBare = async (name: string) => {
   const sequence = written(await bare.create(fencedSequenceKind, draft));
   const opened = { base: "0", ceiling: "0", uid: sequence.metadata.uid, issuer: "bench", sealed: false };
   written(await bare.updateStatus(fencedSequenceKind, { ...sequence, status: opened }));
-  written(await bare.updateStatus(fencedResourceKind, { ...object, status }));
+  written(await bare.updateStatus(fencedResourceKind, { ...object, status: first?.status }));
+};
+
+/** The event and the backup annotation. Ready does not need them, but they compete with the writes that it needs. */
+const writeBareBackground = async (name: string) => {
+  await bare.post(`/apis/events.k8s.io/v1/namespaces/${namespace}/events`, {
+    metadata: { name },
+    eventTime: "2026-01-01T00:00:00.000000Z",
+    reportingController: "fenceline",
+    reportingInstance: "bench",
+    action: "GuaranteeChanged",
+    reason: "GuaranteeChanged",
+    type: "Normal",
+    regarding: { apiVersion, kind: "FencedResource", namespace, name },
+  });
+  written(
+    await bare.patch(
+      fencedResourceKind,
+      { namespace, name },
+      { metadata: { annotations: first?.metadata.annotations } },
+    ),
+  );
 };
 
 const compareListing = async (count: number): Promise<[number, number]> => {
@@ -116,22 +137,23 @@ const compareListing = async (count: number): Promise<[number, number]> => {
 const against = (ours: number, theirs: number) =>
   `${ours.toFixed(1)} s / ${theirs.toFixed(1)} s = ${(ours / theirs).toFixed(2)}`;
 const rows: string[][] = [];
-const total = { resources: 0, ready: 0, bare: 0 };
+const total = { resources: 0, ready: 0, bare: 0, background: 0, bareBackground: 0 };
 for (const size of values.resources.split(",").map(Number)) {
   const from = total.resources;
   total.bare += await timed(() => forEachName(from, size, writeBare));
+  total.bareBackground += await timed(() => forEachName(from, size, writeBareBackground));
   total.ready += await timed(async () => {
     await forEachName(from, size, (name) => create(admin, name));
     await untilWrites("update", "fencedresources/status", size + 1);
   });
   total.resources = size;
   const readyMiB = rssMiB();
-  // The backup annotations follow in the background, and must not overlap with the next measurement.
-  await untilWrites("patch", "fencedresources", size + 1);
+  total.background += await timed(() => untilWrites("patch", "fencedresources", size + 1));
   const listing = await compareListing(size + 1);
   rows.push([
     String(size),
     against(total.ready, total.bare),
+    against(total.ready + total.background, total.bare + total.bareBackground),
     `${cpuSeconds(pid).toFixed(1)} s`,
     [idleMiB, readyMiB, rssMiB()].map((each) => each.toFixed(0)).join(", "),
     (((rssMiB() - idleMiB) * 1000) / size).toFixed(1),
@@ -142,6 +164,7 @@ table(
   [
     "resources",
     "Ready / bare writes",
+    "with events and annotations",
     "leader CPU",
     "RSS MiB: empty, Ready, later",
     "per 1,000",
