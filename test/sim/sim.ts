@@ -278,6 +278,7 @@ export const makeSim = async (plan: Plan, place: typeof makeDurableBoundary = ma
     };
     let ready = false;
     const process = startProcess({
+      hasStaleSequences: index > 0,
       name,
       transport,
       clock: actor.clock,

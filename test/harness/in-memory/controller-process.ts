@@ -38,6 +38,8 @@ export interface ProcessOptions {
   events: Pick<EventRecorder, "record">;
   /** `elected` uses leader election. `always` skips it, to simulate two concurrent leaders. */
   leads: "elected" | "always" | "never";
+  /** Reserves without the watch cache, as if it lagged. Otherwise reservations would rarely conflict. */
+  hasStaleSequences?: boolean;
   limits?: CoordinatorOptions["limits"];
 }
 
@@ -85,7 +87,13 @@ export const startProcess = (options: ProcessOptions) => {
       controller.regressed();
     },
   });
-  const store = makeStatusStore({ client, issuer, clock, random, watched: sequences });
+  const store = makeStatusStore({
+    client,
+    issuer,
+    clock,
+    random,
+    ...(!options.hasStaleSequences && { watched: sequences }),
+  });
   const storeOf = (spec: Pick<ResourceSpec, "store">) => (spec.store === "Status" ? store : undefined);
   const shared = { leases: makeLeases(client), storeOf, boundaries, clock, random, log, metrics };
   const controller = makeController({
