@@ -8,6 +8,7 @@ import { systemClock } from "../../src/runtime/clock.ts";
 import type { Lab } from "../harness/local-cluster/lab.ts";
 import { type Caller, type Held, heldBy, makeCaller } from "../support/fenceline/caller.ts";
 import { install, startController, workerToken } from "../support/fenceline/install.ts";
+import { buildBundle } from "./bundle.ts";
 
 export const connectClient = (path: string) => {
   const access = loadKubeConfig({ from: "file", path }, systemClock);
@@ -27,7 +28,7 @@ export const granted = async (caller: Caller, resource: string, waitMs = 0): Pro
 };
 
 /** Starts two replicas, each with a caller, and creates the resources r0 to r15. `program` selects another build. */
-export const startReplicas = async (lab: Lab, durationSeconds: number, program?: string) => {
+export const startReplicas = async (lab: Lab, durationSeconds: number, program = buildBundle()) => {
   await install(lab);
   await using cleanup = new AsyncDisposableStack();
   const namespace = await lab.namespace("bench");

@@ -10,6 +10,7 @@ import { connect, withHolding } from "../../../src/client/index.ts";
 import { createKeyedResource } from "../../cluster/postgres/keyed-resource.ts";
 import { startWorld } from "../../cluster/postgres/support.ts";
 import { killAll, startController, workerToken } from "../../support/fenceline/install.ts";
+import { buildBundle } from "../bundle.ts";
 import { table } from "../support.ts";
 
 const { values } = parseArgs({
@@ -23,11 +24,11 @@ const seconds = Number(values.seconds);
 
 await using world = await startWorld();
 await killAll(world.cluster, world.controllers.splice(0));
-const controller = await startController(world.cluster, { program: values.program });
+const controller = await startController(world.cluster, { program: values.program ?? buildBundle() });
 world.controllers.push(controller);
 const { namespace, resource } = await createKeyedResource(world, { idleSeconds: 1 }, 5);
 const tokenFile = await workerToken(world.cluster, namespace, "worker");
-await using client = connect({ server: controller.server, caFile: controller.caFile, tokenFile });
+const client = connect({ server: controller.server, caFile: controller.caFile, tokenFile });
 
 let lastKey = 0;
 const measure = async (callers: number) => {
@@ -51,6 +52,7 @@ const measure = async (callers: number) => {
 
 const results: Awaited<ReturnType<typeof measure>>[] = [];
 for (const callers of values.callers.split(",")) results.push(await measure(Number(callers)));
+client.close();
 table(
   ["callers", "completed/s", "ratio", "failed"],
   results.map(({ callers, completed, failed }) => [

@@ -13,17 +13,18 @@ import { apiVersion, sequenceName, systemAccount, systemNamespace } from "../../
 import { fencedResourceKind, fencedSequenceKind, leaseKind } from "../../../src/kube/kinds.ts";
 import { emptyLease } from "../../../src/kube/leases.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
-import { accountKubeconfig, fenceline, install, startController } from "../../support/fenceline/install.ts";
+import { accountKubeconfig, install, startController } from "../../support/fenceline/install.ts";
+import { buildBundle } from "../bundle.ts";
 import { connectClient, written } from "../cluster.ts";
 import { cpuSeconds, quantile, table } from "../support.ts";
 
 const { values } = parseArgs({
   options: {
     resources: { type: "string", default: "1000,10000" },
-    program: { type: "string", default: fenceline },
+    program: { type: "string" },
   },
 });
-const { program } = values;
+const { program = buildBundle() } = values;
 const namespace = "default";
 const concurrency = 16;
 
