@@ -214,7 +214,8 @@ serviceAccount:
   # Annotations of the controller's ServiceAccount, for example for workload identity.
   annotations: {}
 
-# Additional environment variables of the controller container.
+# Additional environment variables of the controller container. `NODE_OPTIONS` replaces the default
+# `--max-semi-space-size=4`.
 extraEnv: []
 
 # Additional volumes of the controller pods.

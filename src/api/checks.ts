@@ -176,7 +176,11 @@ const byCondition = indexCodes(({ conditions }) => conditions);
 const byEvent = indexCodes(({ events }) => events);
 
 export const findConditionCode = (type: string): CheckCode | undefined => byCondition.get(type);
-export const findEventCode = (reason: EventReason): CheckCode | undefined => byEvent.get(reason);
+/** `BoundaryUnreachable` occurs on both tasks and resources, and takes the code of that object's condition. */
+export const findEventCode = (reason: EventReason, kind: string): CheckCode | undefined =>
+  reason === "BoundaryUnreachable" && kind === "FencedResource"
+    ? findConditionCode("BoundaryGuarded")
+    : byEvent.get(reason);
 
 /** The code is a prefix because some messages end with a command that users copy. */
 export const withCode = (code: CheckCode | undefined, message: string): string =>

@@ -56,7 +56,7 @@ export const acquireRequest = request({
   waitMs: wholeNumber(0, maxAcquireWaitMs)
     .default(0)
     .describe(
-      `Milliseconds to wait while the resource is busy: 0 … ${maxAcquireWaitMs}, default 0. To wait longer, repeat the request with the same attempt. Send the time already waited in the \`Fenceline-Waited-Ms\` header to keep the queue position on any replica.`,
+      `Milliseconds to wait while the resource is busy: 0 … ${maxAcquireWaitMs}, default 0. To wait longer, repeat the request with the same attempt. Send the time already waited in the \`Fenceline-Waited-Ms\` header to keep the queue position on any replica. Under overload, even a request with 0 can queue for 5 s. A request without a response may have been granted: repeat it with the same attempt.`,
     ),
   label: displayText.optional().describe("Display name of the holder: 1 … 128 printable characters."),
 });

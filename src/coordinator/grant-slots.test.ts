@@ -70,7 +70,7 @@ test("a request without a slot gets a retryable error and commits nothing", asyn
   const { results } = await burst();
   expect(await world.within(one.acquire(caller("next")), 5_050)).toMatchObject({
     code: "not_ready",
-    extras: { retryAfterMs: 1000 },
+    extras: { condition: "Ready/GrantsQueued", retryAfterMs: 1000 },
   });
   barrier.open();
   await Promise.all(results);

@@ -18,14 +18,15 @@ const maxCountedMs = 1_000;
 const minQueueMs = 5_000;
 
 /** Clients report `overloaded` as a busy lock, but this lock may be free. */
-export const noGrantSlot = (resource: ResourceName): Refusal =>
-  refuse(
-    "not_ready",
-    `cannot grant ${keyOf(resource)} yet, because too many grants are in progress: retry, or acquire fewer locks at once`,
-    {
-      retryAfterMs: 1000,
-    },
-  );
+export const noGrantSlot = ({ resources }: CoordinatorDeps, resource: ResourceName): Refusal => {
+  const cause =
+    resources.cached(resource)?.boundary.trouble ??
+    "retry; if this persists, check the boundary and API server, or acquire fewer locks at once";
+  return refuse("not_ready", `cannot grant ${keyOf(resource)} until earlier grants finish: ${cause}`, {
+    condition: "Ready/GrantsQueued",
+    retryAfterMs: 1000,
+  });
+};
 
 /** The returned function resolves with a function that frees the slot, or with undefined on timeout or abort. */
 export const makeGrantSlots = ({ clock, resources }: CoordinatorDeps) => {

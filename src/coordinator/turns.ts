@@ -143,7 +143,7 @@ export const makeTurns = (deps: CoordinatorDeps, { waiters, peers, find, takeSlo
         let until = deadline;
         if (isNext()) {
           freeSlot ??= await takeSlot(resource, deadline, signal);
-          if (freeSlot === undefined) return signal.aborted ? endWait() : noGrantSlot(resource);
+          if (freeSlot === undefined) return signal.aborted ? endWait() : noGrantSlot(deps, resource);
           const step = await tryOnce();
           if (step.step === "done") return step.answer;
           // A yield may outlast the deadline: if the earlier waiter has left, `busy` would be wrong.

@@ -313,7 +313,7 @@ export const makeEventRecorder = (options: EventRecorderOptions): EventRecorder 
   return {
     record: ({ regarding, pod, reason, note: text }) => {
       if (closed) return;
-      const note = withCode(findEventCode(reason), text);
+      const note = withCode(findEventCode(reason, regarding.kind), text);
       add(regarding, pod, reason, note);
       if (pod) add(pod, regarding, reason, note);
     },

@@ -27,7 +27,9 @@ const podValues = (component: "controller" | "gateway") =>
           .optional()
           .describe(`Annotations of the ${component}'s ServiceAccount, for example for workload identity.`),
       }),
-      extraEnv: objects.describe(`Additional environment variables of the ${component} container.`),
+      extraEnv: objects.describe(
+        `Additional environment variables of the ${component} container.${component === "controller" ? " `NODE_OPTIONS` replaces the default `--max-semi-space-size=4`." : ""}`,
+      ),
       extraVolumes: objects.describe(`Additional volumes of the ${component} pods.`),
       extraVolumeMounts: objects.describe(`Additional volume mounts of the ${component} container.`),
       extraContainers: objects.describe(`Additional containers of the ${component} pods.`),
