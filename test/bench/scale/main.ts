@@ -13,6 +13,7 @@ import { apiVersion, sequenceName, systemAccount, systemNamespace } from "../../
 import { fencedResourceKind, fencedSequenceKind, leaseKind } from "../../../src/kube/kinds.ts";
 import { emptyLease } from "../../../src/kube/leases.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
+import { until } from "../../harness/local-cluster/process.ts";
 import { accountKubeconfig, install, startController } from "../../support/fenceline/install.ts";
 import { buildBundle } from "../bundle.ts";
 import { connectClient, written } from "../cluster.ts";
@@ -27,6 +28,8 @@ const { values } = parseArgs({
 const { program = buildBundle() } = values;
 const namespace = "default";
 const concurrency = 16;
+/** Resources per turn. The controller and the baseline alternate, so that background load affects both alike. */
+const turnSize = 1_000;
 
 const timed = async (run: () => Promise<unknown>): Promise<number> => {
   const started = performance.now();
@@ -65,19 +68,24 @@ const create = async (client: typeof admin, name: string) =>
     }),
   );
 
-/** Waits for this many successful writes. Listing the resources instead would load the API server. */
-const untilWrites = async (verb: string, resource: string, count: number): Promise<void> => {
-  const series = new RegExp(`verb="${verb}",resource="${resource}",code="200"\\} (\\d+)`);
-  for (let poll = 0; poll < 3_600; poll += 1) {
+/** Reads the log, because listing resources or scraping metrics would add load. */
+const untilReady = (count: number) =>
+  until(
+    `${count} Ready resources`,
+    600_000,
+    () => controller.log.filter((line) => line.includes('"GuaranteeChanged"')).length >= count,
+    200,
+  );
+
+const untilAnnotated = (count: number) =>
+  until(`${count} backup annotations`, 600_000, async () => {
+    await sleep(500);
     const metrics = await (await fetch(`${controller.ops}/metrics`)).text();
-    if (Number(series.exec(metrics)?.[1]) >= count) return;
-    await sleep(250);
-  }
-  throw new Error(`the controller did not ${verb} ${count} ${resource}`);
-};
+    return Number(/verb="patch",resource="fencedresources",code="200"\} (\d+)/.exec(metrics)?.[1]) >= count;
+  });
 
 await create(admin, "first");
-await untilWrites("patch", "fencedresources", 1);
+await untilAnnotated(1);
 const [first] = (await admin.list(fencedResourceKind, {})).items;
 const idleMiB = rssMiB();
 
@@ -140,23 +148,24 @@ const against = (ours: number, theirs: number) =>
 const rows: string[][] = [];
 const total = { resources: 0, ready: 0, bare: 0, background: 0, bareBackground: 0 };
 for (const size of values.resources.split(",").map(Number)) {
-  const from = total.resources;
-  total.bare += await timed(() => forEachName(from, size, writeBare));
-  total.bareBackground += await timed(() => forEachName(from, size, writeBareBackground));
-  total.ready += await timed(async () => {
-    await forEachName(from, size, (name) => create(admin, name));
-    await untilWrites("update", "fencedresources/status", size + 1);
-  });
-  total.resources = size;
-  const readyMiB = rssMiB();
-  total.background += await timed(() => untilWrites("patch", "fencedresources", size + 1));
+  while (total.resources < size) {
+    const [from, to] = [total.resources, Math.min(size, total.resources + turnSize)];
+    total.bare += await timed(() => forEachName(from, to, writeBare));
+    total.bareBackground += await timed(() => forEachName(from, to, writeBareBackground));
+    total.ready += await timed(async () => {
+      await forEachName(from, to, (name) => create(admin, name));
+      await untilReady(to + 1);
+    });
+    total.background += await timed(() => untilAnnotated(to + 1));
+    total.resources = to;
+  }
   const listing = await compareListing(size + 1);
   rows.push([
     String(size),
     against(total.ready, total.bare),
     against(total.ready + total.background, total.bare + total.bareBackground),
     `${cpuSeconds(pid).toFixed(1)} s`,
-    [idleMiB, readyMiB, rssMiB()].map((each) => each.toFixed(0)).join(", "),
+    [idleMiB, rssMiB()].map((each) => each.toFixed(0)).join(", "),
     (((rssMiB() - idleMiB) * 1000) / size).toFixed(1),
     against(...listing),
   ]);
@@ -167,7 +176,7 @@ table(
     "Ready / bare writes",
     "with events and annotations",
     "leader CPU",
-    "RSS MiB: empty, Ready, later",
+    "RSS MiB: empty, now",
     "per 1,000",
     "get / kubectl",
   ],
