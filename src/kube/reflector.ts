@@ -43,6 +43,8 @@ export interface ReflectorOptions<T extends KubeObject> extends RuntimeDeps {
   namespace?: string | undefined;
   labelSelector?: string | undefined;
   fieldSelector?: string | undefined;
+  /** Saves memory by sharing equal parts between objects. No consumer may then modify a part or use it as a cache key. */
+  sharesParts?: boolean;
   /** Called for each change in order, never twice for the same state. Errors are counted and logged. */
   onChange?: (change: Change<T>) => void | Promise<void>;
   /**
@@ -75,7 +77,6 @@ export interface Reflector<T extends KubeObject> {
   synced(): Promise<void>;
   /** Resolves on the first 403, so that callers need not wait for a sync that RBAC prevents. */
   denied(): Promise<void>;
-  /** Cached objects share parts with each other: never modify one. */
   get(ref: Ref): T | undefined;
   list(): T[];
   epoch(): number;
@@ -202,7 +203,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   const readObject = (value: unknown) => {
     try {
       const parsed = kind.parse(value);
-      const object = shareEqualParts(parsed, lastParsed ?? parsed);
+      const object = options.sharesParts ? shareEqualParts(parsed, lastParsed ?? parsed) : parsed;
       lastParsed = object;
       unreadable.delete(keyOf(object.metadata));
       return { ref: object.metadata, resourceVersion: object.metadata.resourceVersion, object };

@@ -36,7 +36,7 @@ export const makeWatches = (
   cache: LeaseCache,
   on: Listeners,
 ) => {
-  const watched = { transport, clock, random, log };
+  const watched = { transport, clock, random, log, sharesParts: true };
   const resources = watchIn(config.watchNamespaces, (namespace) =>
     makeReflector<FencedResource>({
       ...watched,

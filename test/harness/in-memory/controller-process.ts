@@ -49,7 +49,7 @@ export const startProcess = (options: ProcessOptions) => {
   const metrics = makeMetrics({ perResource: false });
   const client = makeKubeClient(transport);
   const cache = makeLeaseCache(clock);
-  const watched = { transport, clock, random, log };
+  const watched = { transport, clock, random, log, sharesParts: true };
   const resources = makeReflector<FencedResource>({
     ...watched,
     kind: fencedResourceKind,

@@ -145,7 +145,7 @@ export const makeWorld = async ({
     const client = makeKubeClient(transport);
     const metrics = makeMetrics({ perResource: false });
     const cache = makeLeaseCache(clock);
-    const watched = { transport, clock, random, log: silentLogger };
+    const watched = { transport, clock, random, log: silentLogger, sharesParts: true };
     const resources = makeReflector<FencedResource>({ ...watched, kind: fencedResourceKind });
     const watch = makeReflector<LeaseObject>({
       ...watched,
