@@ -167,6 +167,16 @@ describe("the chart", () => {
   });
 
   test("doctor passes, and the support bundle has logs and metrics from each replica", async () => {
+    // A rollout by an earlier test file can leave a terminating replica, which no longer serves metrics.
+    const terminating = () =>
+      lab.kubectl([
+        "get",
+        "pods",
+        "-n",
+        "fenceline-system",
+        "-o=jsonpath={.items[*].metadata.deletionTimestamp}",
+      ]);
+    await expect.poll(terminating, { timeout: 60_000, interval: 500 }).toBe("");
     const namespace = await lab.namespace("doctor");
     const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
     const found = await cli(["doctor", "--wait", "60", ...flags], { version: "0.1.0" });
