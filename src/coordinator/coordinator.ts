@@ -95,7 +95,7 @@ export const makeCoordinator = (deps: CoordinatorDeps, options: CoordinatorOptio
 
   const takeSlot = makeGrantSlots(deps);
   const takeTurns = makeTurns(deps, { waiters, peers: options.peers, find, takeSlot, stopping: stop.signal });
-  const batched = makeReservationBatcher();
+  const batched = makeReservationBatcher(clock);
   const storeOf: CoordinatorDeps["storeOf"] = (resource) => {
     const store = deps.storeOf(resource);
     return store && batched(store);

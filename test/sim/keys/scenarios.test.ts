@@ -104,8 +104,7 @@ describe("acquiring", () => {
       Promise.all(Array.from({ length: 100 }, (_, key) => world.request(`${key}`))),
     );
     expect(new Set(results.map((result) => result.outcome === "granted" && result.token)).size).toBe(100);
-    // Only grants in progress can share a reservation, and a replica runs 16 at a time.
-    expect(world.api.counts({ since })["update fencedsequences/status"]).toBeLessThan(34);
+    expect(world.api.counts({ since })["update fencedsequences/status"]).toBeLessThan(10);
   });
 
   test.each(["create", "update"])("a lost response to the %s of the Lease is resolved", async (verb) => {
