@@ -235,6 +235,7 @@ test.each([
   // These values have no port, which changes the configuration and so the checksum in the pod template.
   ["dc53770", ["ConfigMap", "Deployment"]],
   ["158f451", []],
+  ["388092f", []],
 ])(
   "renders with only the values of release %s, as with `--reuse-values`",
   async (release, changedKinds) => {
