@@ -17,7 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   maxUnavailable: 1
@@ -45,7 +45,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kubectl
 data:
   config.yaml: |
@@ -58,7 +58,7 @@ data:
       managed:
         names: ["fenceline.fenceline-system.svc","fenceline.fenceline-system.svc.cluster.local","fenceline.fenceline-system","fenceline-gateway.fenceline-system.svc","fenceline-gateway.fenceline-system.svc.cluster.local","fenceline-gateway.fenceline-system","localhost"]
     injection:
-      image: ghcr.io/fenceline/fenceline:0.1.0
+      image: ghcr.io/fenceline/fenceline:0.2.0
       imagePullPolicy: IfNotPresent
       server: https://fenceline.fenceline-system.svc:8443
       cpu: "20m"
@@ -1764,7 +1764,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   selector:
@@ -1783,7 +1783,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   replicas: 2
@@ -1799,10 +1799,10 @@ spec:
       labels:
         app.kubernetes.io/name: fenceline
         app.kubernetes.io/instance: fenceline
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: kubectl
       annotations:
-        checksum/config: 5cdcf775c0edb369b566f26bb6a257c725099e8849620f667a43d6a2c854fec6
+        checksum/config: 8c0017a280b7fcb9a1935b57e2b299c65d0a438f6154fe9ee2f20bc2647be847
     spec:
       serviceAccountName: fenceline-controller
       terminationGracePeriodSeconds: 30
@@ -1813,7 +1813,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: controller
-          image: ghcr.io/fenceline/fenceline:0.1.0
+          image: ghcr.io/fenceline/fenceline:0.2.0
           imagePullPolicy: IfNotPresent
           startupProbe:
             httpGet: { path: /livez, port: ops }

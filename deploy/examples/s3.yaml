@@ -56,7 +56,7 @@ spec:
               echo "orders,42" > /work/out/totals.csv
       containers:
         - name: publish
-          image: ghcr.io/fenceline/fenceline:0.1.0
+          image: ghcr.io/fenceline/fenceline:0.2.0
           args: [s3, publish, /work/out, --resource=shop/reports, --token=@/work/token]
           envFrom: [{ secretRef: { name: s3-worker } }]
           volumeMounts: [{ name: work, mountPath: /work }]

@@ -6,6 +6,7 @@ import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { chart, template } from "../../deploy/render.ts";
+import { releaseVersion } from "../../src/api/release.ts";
 import { gatewayConfig } from "../../src/api/gateway-config.ts";
 import { buildTools } from "../harness/local-cluster/build.ts";
 import { sharedCluster } from "../harness/local-cluster/shared.ts";
@@ -87,7 +88,10 @@ const values: Record<string, ValueCase> = {
     /name: fenceline\s+maxSkew: 1[^]*name: fenceline-gateway\s+maxSkew: 1/,
     gateway,
   ],
-  "image.repository": ["mirror.example:5000/fenceline", "image: mirror.example:5000/fenceline:0.1.0"],
+  "image.repository": [
+    "mirror.example:5000/fenceline",
+    `image: mirror.example:5000/fenceline:${releaseVersion}`,
+  ],
   "image.tag": ["1.2.3", "image: ghcr.io/fenceline/fenceline:1.2.3"],
   "image.digest": [digest, `image: ghcr.io/fenceline/fenceline@${digest}`],
   "image.pullPolicy": ["Always", "imagePullPolicy: Always"],
@@ -215,7 +219,7 @@ test("works as a subchart that receives `global` and `enabled`", async () => {
   const parent = path.join(directory, "platform");
   await mkdir(path.join(parent, "charts"), { recursive: true });
   await cp(chart, path.join(parent, "charts/fenceline"), { recursive: true });
-  const dependency = { name: "fenceline", version: "0.1.0", condition: "fenceline.enabled" };
+  const dependency = { name: "fenceline", version: releaseVersion, condition: "fenceline.enabled" };
   const about = { apiVersion: "v2", name: "platform", version: "1.0.0", dependencies: [dependency] };
   await writeFile(path.join(parent, "Chart.yaml"), JSON.stringify(about));
   const given = { global: { imageRegistry: "mirror.example" }, fenceline: { enabled: true, replicas: 3 } };

@@ -6,6 +6,7 @@ import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { definitionFiles } from "../../src/manifests/manifests.ts";
+import { releaseVersion } from "../../src/api/release.ts";
 import {
   consumers,
   consumerTool,
@@ -108,7 +109,7 @@ describe("the tarball", { timeout: 120_000 }, () => {
 
   beforeAll(async () => {
     await Promise.all([npm(source, "pack"), installConsumerTools()]);
-    project = await installed("tarball", join(source, "fenceline-0.1.0.tgz"));
+    project = await installed("tarball", join(source, `fenceline-${releaseVersion}.tgz`));
     for (const name of ["@types", "pg"])
       await symlink(join(modules, name), join(project, "node_modules", name));
   }, 400_000);
@@ -117,7 +118,10 @@ describe("the tarball", { timeout: 120_000 }, () => {
     ["publint", "--strict"],
     ["attw", "--no-definitely-typed"],
   ])("passes %s", async (tool, flag) => {
-    const problems = await run(consumerTool(tool), [join(source, "fenceline-0.1.0.tgz"), flag]).then(
+    const problems = await run(consumerTool(tool), [
+      join(source, `fenceline-${releaseVersion}.tgz`),
+      flag,
+    ]).then(
       () => undefined,
       (error: { stdout: string; stderr: string }) => error.stdout + error.stderr,
     );
@@ -215,7 +219,7 @@ test("rejects a paused worker", async () => {
 
   it("provides both commands", async () => {
     const { stdout: version } = await npm(project, "exec", "--", "fenceline", "version");
-    expect(version).toBe("fenceline 0.1.0\n");
+    expect(version).toBe(`fenceline ${releaseVersion}\n`);
     const { stdout: help } = await npm(project, "exec", "--", "kubectl-fence", "--help");
     expect(help).toContain("Usage: kubectl fence");
     const { stdout: definitions } = await fenceline("crds");
@@ -364,6 +368,6 @@ it("builds a working package when installed from a git URL", async () => {
   const project = await installed("git", `git+file://${source}`);
   expect(await readdir(join(project, "node_modules"))).toEqual([".bin", ".package-lock.json", "fenceline"]);
   const { stdout } = await npm(project, "exec", "--", "fenceline", "version");
-  expect(stdout).toBe("fenceline 0.1.0\n");
+  expect(stdout).toBe(`fenceline ${releaseVersion}\n`);
   expect(await writeLate(project)).toBe("stale_fencing_token\n");
 }, 600_000);

@@ -5,6 +5,7 @@ import path from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { CheckReport } from "../../../src/cli/doctor/checks.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { parse } from "yaml";
 import { imageRepository } from "../../../src/api/injection.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
@@ -69,7 +70,7 @@ beforeAll(async () => {
     config: {
       listen: { host, port: 8443 },
       certificate: { secret: "fenceline-tls", managed: { names: [name] } },
-      injection: { image: `${imageRepository}:0.1.0`, server: `https://${name}:8443` },
+      injection: { image: `${imageRepository}:${releaseVersion}`, server: `https://${name}:8443` },
     },
   });
   shop = await cluster.namespace("doctor");
@@ -115,7 +116,7 @@ afterAll(async () => {
 const diagnose = async (...flags: string[]): Promise<CheckReport[]> => {
   const onCluster = ["--kubeconfig", cluster.kubeconfig, "--context", cluster.context];
   const { stdout, stderr } = await cli(["doctor", "-o", "json", ...flags, ...onCluster], {
-    version: "0.1.0",
+    version: releaseVersion,
   });
   expect(stderr).toBe("");
   return (JSON.parse(stdout) as { checks: CheckReport[] }).checks.filter(({ result }) => result !== "ok");

@@ -1,6 +1,7 @@
 /** Tests platform behavior: node drains, firewalled ports and OpenShift-style assigned UIDs. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/api/names.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { crds } from "../../../src/cli/commands/crds.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
@@ -42,7 +43,7 @@ test("kubectl drain requires --delete-emptydir-data, and the evicted pod release
 test("doctor detects a firewalled webhook port, and its command switches to port 10250", async () => {
   const namespace = await lab.namespace("firewall");
   const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
-  const doctor = (...more: string[]) => cli(["doctor", ...more, ...flags], { version: "0.1.0" });
+  const doctor = (...more: string[]) => cli(["doctor", ...more, ...flags], { version: releaseVersion });
   // Services are reached through the first node.
   const firewall = await lab.node(1).closePort(8443);
   try {
@@ -56,7 +57,7 @@ test("doctor detects a firewalled webhook port, and its command switches to port
     expect((await doctor("--wait", "120")).stdout).not.toMatch(/^ {2}(error|not checked) /m);
   } finally {
     await firewall.heal();
-    await upgrade(lab, "0.1.0");
+    await upgrade(lab, releaseVersion);
   }
 });
 
@@ -67,7 +68,7 @@ test("controllers and agents run with a platform-assigned UID and group 0", asyn
     const patch = { spec: { template: { spec: { securityContext } } } };
     return lab.kubectl(["patch", ...deployment, "--patch", JSON.stringify(patch)]);
   };
-  await upgrade(lab, "0.1.0", { openshift: true });
+  await upgrade(lab, releaseVersion, { openshift: true });
   try {
     await setSecurityContext(assigned);
     await roll(lab);
@@ -78,6 +79,6 @@ test("controllers and agents run with a platform-assigned UID and group 0", asyn
     await expect.poll(() => shop.holder(), slowly).toBeUndefined();
   } finally {
     await setSecurityContext({ runAsUser: null, runAsGroup: null, fsGroup: null });
-    await upgrade(lab, "0.1.0", { openshift: false });
+    await upgrade(lab, releaseVersion, { openshift: false });
   }
 });

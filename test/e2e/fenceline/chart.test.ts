@@ -4,6 +4,7 @@ import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { installManifest, template } from "../../../deploy/render.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { chartValues } from "../../../src/manifests/values.ts";
 import { buildTools } from "../../harness/local-cluster/build.ts";
 import { exec } from "../../harness/local-cluster/exec.ts";
@@ -57,7 +58,7 @@ const own = [
 ];
 
 test("the image is under 200 MB, has OCI labels and runs as non-root", async () => {
-  const archive = await buildImage("0.1.0");
+  const archive = await buildImage(releaseVersion);
   const read = async <T>(name: string) => JSON.parse(await exec("tar", ["-xOf", archive, name])) as T;
   const [{ Config: name } = { Config: "" }] = await read<{ Config: string }[]>("manifest.json");
   const { config } = await read<{ config: { User: string; Labels: Record<string, string> } }>(name);
@@ -179,7 +180,7 @@ describe("the chart", () => {
     await expect.poll(terminating, { timeout: 60_000, interval: 500 }).toBe("");
     const namespace = await lab.namespace("doctor");
     const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
-    const found = await cli(["doctor", "--wait", "60", ...flags], { version: "0.1.0" });
+    const found = await cli(["doctor", "--wait", "60", ...flags], { version: releaseVersion });
     expect(found.stdout).not.toMatch(/^ {2}(warning|error|not checked) /m);
     expect(found).toMatchObject({ code: 0, stderr: "" });
     const { stdout, stderr } = await cli(["support-bundle", ...flags]);

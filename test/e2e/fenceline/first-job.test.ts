@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { exec } from "../../harness/local-cluster/exec.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { buildImage, repository } from "../../harness/local-cluster/image.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
@@ -10,7 +11,7 @@ import { readShellBlock, runMarkdownCommands } from "../../support/markdown-comm
 const lab = sharedNodes();
 
 test("the image has the license and notices, and no dependency tree or native module", async () => {
-  const archive = await buildImage("0.1.0");
+  const archive = await buildImage(releaseVersion);
   const [{ Layers: layers }] = JSON.parse(await exec("tar", ["-xOf", archive, "manifest.json"]));
   const list = 'for layer; do tar -xOf "$0" "$layer" | tar -t; done';
   const files = (await exec("sh", ["-ec", list, archive, ...layers])).split("\n");
@@ -19,14 +20,14 @@ test("the image has the license and notices, and no dependency tree or native mo
 });
 
 test("the first-job tutorial works as printed", { timeout: 400_000 }, async () => {
-  await Promise.all([loadImage(lab, "0.1.0"), loadPostgresImage(lab)]);
+  await Promise.all([loadImage(lab, releaseVersion), loadPostgresImage(lab)]);
   const page = readFileSync(new URL("../../../docs/getting-started/first-job.md", import.meta.url), "utf8");
   const env = { ...(await shellEnvironment(lab.access)), IMAGE_REPOSITORY: repository };
   expect((await runMarkdownCommands(page, env)).join("")).toContain("stale_fencing_token");
 });
 
 test("the README's cluster commands work as printed", { timeout: 400_000 }, async () => {
-  await loadImage(lab, "0.1.0");
+  await loadImage(lab, releaseVersion);
   onTestFinished(async () => {
     await lab.kubectl(["delete", "namespace", "hello", "--wait=false", "--ignore-not-found"]);
   });

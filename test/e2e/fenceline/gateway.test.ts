@@ -1,6 +1,7 @@
 /** Tests the chart's gateway between a worker pod and an in-cluster bank that counts charges. */
 import { expect, inject, test } from "vitest";
 import { chart } from "../../../deploy/render.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { systemNamespace } from "../../../src/api/names.ts";
 import { repository } from "../../harness/local-cluster/image.ts";
 import { boxAddress } from "../../harness/local-cluster/node.ts";
@@ -14,7 +15,7 @@ import { cli } from "../../unit/cli/in-process.ts";
 import { fenceline } from "../../unit/cli/fenceline.ts";
 
 const lab = sharedNodes();
-const image = `${repository}:0.1.0`;
+const image = `${repository}:${releaseVersion}`;
 const securityContext = { runAsNonRoot: true, runAsUser: 1000 };
 const node = (script: string) => ["node", "--input-type=module", "--eval", script];
 
@@ -231,6 +232,6 @@ test("charges once for a duplicate payment and rejects a payment with a stale to
     const proven = "--for=jsonpath={.status.guarantee}=Idempotent";
     await lab.kubectl(["wait", "fr/payments", "-n", namespace, proven, "--timeout=60s"]);
   } finally {
-    await upgrade(lab, "0.1.0");
+    await upgrade(lab, releaseVersion);
   }
 });

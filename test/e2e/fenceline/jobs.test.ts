@@ -4,6 +4,7 @@
  */
 import { describe, type ExpectStatic, test } from "vitest";
 import type { Fault } from "../../harness/local-cluster/faults.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import type { PodHandle } from "../../harness/local-cluster/pod.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { causes, blockEventLoop, cutFromCoordinator } from "../../support/e2e/slow-holder.ts";
@@ -212,7 +213,7 @@ describe.concurrent("abnormal termination of a holder's pod or agent", () => {
     const shop = await openShop({ durationSeconds: 60, renewIntervalSeconds: 5 });
     const fails = {
       name: "prepare",
-      image: `${repository}:0.1.0`,
+      image: `${repository}:${releaseVersion}`,
       command: ["node", "--eval", "process.exit(3)"],
     };
     await shop.job("old", { spec: { initContainers: [fails] } });

@@ -6,6 +6,7 @@ import path from "node:path";
 import { pipeline } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { fetchPublished } from "../../../src/client/s3.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import {
   bucket,
@@ -31,7 +32,7 @@ test("s3.yaml publishes a directory, and the next pod publishes only under its o
   await using seaweed = await startSeaweed();
   await ensureInstalled(lab);
   // The demo and the tutorial reset the Helm values.
-  await upgrade(lab, "0.1.0");
+  await upgrade(lab, releaseVersion);
   // The server listens on loopback, which pods cannot reach.
   const bridge = createServer((socket) => {
     pipeline(socket, connect(Number(new URL(seaweed.endpoint).port), "127.0.0.1"), socket, () => {});

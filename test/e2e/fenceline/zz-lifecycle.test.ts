@@ -1,6 +1,7 @@
 /** Tests Helm upgrade, rollback, uninstall and reinstall with live holders. */
 import { beforeAll, expect, test } from "vitest";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { helm, loadImage, release, upgrade } from "../../support/e2e/installation.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
 import type { Shop } from "../../support/e2e/shop.ts";
@@ -10,7 +11,7 @@ const { openShop } = sharedInstallation(lab);
 const slowly = { timeout: 90_000, interval: 250 };
 
 beforeAll(async () => {
-  await loadImage(lab, "0.1.1");
+  await loadImage(lab, "next");
 });
 
 /** Asserts that the holder writes over twenty more rows under the same token. */
@@ -27,11 +28,11 @@ test("a holder keeps its lease and token through an upgrade and a rollback", asy
   const shop = await openShop();
   await shop.job("holder");
   const token = await shop.writes("holder");
-  await upgrade(lab, "0.1.1");
-  expect(await images()).toContain(":0.1.1");
+  await upgrade(lab, "next");
+  expect(await images()).toContain(":next");
   await expectStillWriting(shop, token);
   await helm(lab, ["rollback", release, "--wait", "--timeout", "120s"]);
-  expect(await images()).toContain(":0.1.0");
+  expect(await images()).toContain(`:${releaseVersion}`);
   await expectStillWriting(shop, token);
   await shop.kubectl("delete", "job/holder", "--wait=false");
 });
@@ -48,7 +49,7 @@ test("uninstall and reinstall preserve resources, sequences, fencing and token o
   await shop.job("unguarded");
   await expect.poll(() => shop.log("unguarded").catch(() => ""), slowly).toContain("FNC02");
   await shop.kubectl("delete", "job/unguarded");
-  await upgrade(lab, "0.1.0");
+  await upgrade(lab, releaseVersion);
   await shop.kubectl("wait", `fr/${shop.name}`, "--for=condition=Ready", "--timeout=60s");
   await (await shop.handle("old")).kill("worker", "SIGINT");
   await shop.completes("old");
@@ -64,7 +65,7 @@ test("uninstall and reinstall preserve resources, sequences, fencing and token o
 
 test("watchNamespaces: Jobs run in the listed namespaces and are rejected elsewhere", async () => {
   const [served, other] = [await openShop(), await openShop()];
-  await upgrade(lab, "0.1.0", { watchNamespaces: [served.namespace] });
+  await upgrade(lab, releaseVersion, { watchNamespaces: [served.namespace] });
   try {
     await served.job("inside", { steps: 3 });
     await served.completes("inside");
@@ -77,6 +78,6 @@ test("watchNamespaces: Jobs run in the listed namespaces and are rejected elsewh
     expect(await lab.kubectl([...may, served.namespace])).toContain("yes");
     expect(await lab.kubectl([...may, other.namespace]).catch(() => "no")).toContain("no");
   } finally {
-    await upgrade(lab, "0.1.0");
+    await upgrade(lab, releaseVersion);
   }
 });

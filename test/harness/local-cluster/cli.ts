@@ -5,6 +5,7 @@ import os from "node:os";
 import path from "node:path";
 import { Command, CommanderError, InvalidArgumentError } from "commander";
 import { loadImage } from "../../support/e2e/installation.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { buildImage, repository } from "./image.ts";
 import { findAssets, startApi } from "./api.ts";
 import { inside, runInBox, startBox, currentSandbox } from "./box.ts";
@@ -26,7 +27,7 @@ interface Up {
 
 const id = "cli";
 /** The chart's default image tag. */
-const tag = "0.1.0";
+const tag = releaseVersion;
 const folder = () => path.join(labsDirectory(), id);
 const upFile = () => path.join(folder(), "up.json");
 

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { parse, stringify } from "yaml";
 import { systemNamespace } from "../../../src/api/names.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { buildTools } from "../../harness/local-cluster/build.ts";
 import { childEnvironment } from "../../harness/local-cluster/config.ts";
 import { ExecError, exec } from "../../harness/local-cluster/exec.ts";
@@ -74,8 +75,8 @@ export const ensureInstalled = async (lab: NodesLab): Promise<void> => {
     throw error;
   });
   if (releaseStatus !== undefined) return;
-  await loadImage(lab, "0.1.0");
-  await upgrade(lab, "0.1.0");
+  await loadImage(lab, releaseVersion);
+  await upgrade(lab, releaseVersion);
 };
 
 const rolledOut = ["rollout", "status", `deployment/${release}`, "-n", systemNamespace, "--timeout=120s"];

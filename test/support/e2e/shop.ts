@@ -6,6 +6,7 @@ import path from "node:path";
 import type { Client } from "pg";
 import { rolldown } from "rolldown";
 import type { FencedTaskStatus } from "../../../src/api/fenced-task.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { taskLabel } from "../../../src/api/names.ts";
 import { boxAddress } from "../../harness/local-cluster/node.ts";
 import type { NodesLab } from "../../harness/local-cluster/nodes.ts";
@@ -195,7 +196,7 @@ export class Shop {
         containers: [
           {
             name: "worker",
-            image: `${repository}:0.1.0`,
+            image: `${repository}:${releaseVersion}`,
             command: task === undefined ? worker : attempt,
             env: [
               ...Object.entries(variables).map(([name, value]) => ({ name, value })),

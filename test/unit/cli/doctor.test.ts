@@ -1,6 +1,7 @@
 /** Runs `doctor` against an in-memory API server loaded with deploy/install.yaml, then breaks parts of the installation. */
 import { expect, it } from "vitest";
 import type { CheckReport } from "../../../src/cli/doctor/checks.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { failed } from "../../../src/dev/memapi/status.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { cli } from "./in-process.ts";
@@ -22,7 +23,7 @@ const condition = (status: string, reason: string, message: string) => ({
 });
 
 const doctor = (...flags: string[]) =>
-  cli(["doctor", ...installation.flags(), ...flags], { version: "0.1.0" });
+  cli(["doctor", ...installation.flags(), ...flags], { version: releaseVersion });
 const checksOf = ({ stdout }: { stdout: string }): CheckReport[] =>
   (JSON.parse(stdout) as { checks: CheckReport[] }).checks;
 /** Checks that did not pass, except those skipped because a prerequisite check failed. */

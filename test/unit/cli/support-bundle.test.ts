@@ -2,6 +2,7 @@
 import { beforeEach, expect, it } from "vitest";
 import { parse } from "yaml";
 import { json } from "../../../src/dev/memapi/status.ts";
+import { releaseVersion } from "../../../src/api/release.ts";
 import { cli } from "./in-process.ts";
 import { memoryInstallation } from "./installation.ts";
 
@@ -21,7 +22,7 @@ const planted = {
 };
 const container = {
   name: "controller",
-  image: "ghcr.io/fenceline/fenceline:0.1.0",
+  image: `ghcr.io/fenceline/fenceline:${releaseVersion}`,
   args: ["controller", `--password=${canary}`],
   command: ["sh", "-c", canary],
   env: [{ name: "PGPASSWORD", value: canary }],
