@@ -62,6 +62,7 @@ export const runOnApiServer = async (): Promise<void> => {
     await lab.kubectl(["create", "namespace", namespace]);
     await runScenario({
       url: server.url(),
+      workerUrl: server.url("worker"),
       async access(worker) {
         const tokenFile = await workerToken(lab, namespace, worker);
         const { server, caFile } = controller;
@@ -71,8 +72,13 @@ export const runOnApiServer = async (): Promise<void> => {
         const guard = ["guard", "install", "--resource", resource, "--table", "orders"];
         command(`fenceline ${guard.join(" ")}`);
         run(guard, { FENCELINE_DATABASE_URL: server.url() });
+        await server.admin((client) =>
+          client.query(`create role issuer login in role fenceline_issuer;
+            create role worker login in role fenceline_worker;
+            grant select, update on orders to worker`),
+        );
         command("kubectl apply -f orders.yaml");
-        await lab.apply(...manifests(server.url()));
+        await lab.apply(...manifests(server.url("issuer")));
         await kubectl("wait", "fr/orders", "--for=jsonpath={.status.guarantee}=Fenced", "--timeout=30s");
       },
       async showStatus(reasons) {

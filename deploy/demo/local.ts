@@ -43,8 +43,10 @@ export const runLocally = async (): Promise<void> => {
     });
     const { server, databaseUrlFile = "" } = await unlessStopped(serving);
     indented(`coordinator ${server}`);
+    const url = readFileSync(databaseUrlFile, "utf8");
     await runScenario({
-      url: readFileSync(databaseUrlFile, "utf8"),
+      url,
+      workerUrl: url,
       access: async () => ({ flags: [], env }),
       declare: async () => {},
       async showStatus(reasons) {

@@ -132,6 +132,7 @@ const runWriters = async (shop: DemoShop) => {
   await shop.apply("deploy/examples/two-writers.yaml");
   const first = await shop.waitForNextWriter("nobody");
   await shop.kubectl("wait", "fr/orders", "--for=jsonpath={.status.waiters}=1", timeout);
+  await shop.kubectl("wait", "fr/orders", "--for=jsonpath={.status.guarantee}=Fenced", timeout);
   await shop.show("get", "pods,fr");
 
   step(`Pause ${first}'s pod, as a suspended VM would`);
@@ -158,9 +159,10 @@ const runWriters = async (shop: DemoShop) => {
   });
   await shop.show("events", "--for", "fencedresource/orders");
   await shop.show("get", "pods,fr");
+  const guarantee = await shop.kubectl("get", "fr/orders", "-o=jsonpath={.status.guarantee}");
   // Wait for the pods too: they write once more while terminating.
   await shop.kubectl("delete", "job", first, second, "--cascade=foreground");
-  return { first, second, refused, row };
+  return { first, second, refused, row, guarantee };
 };
 
 /** Returns the number of parcels packed. */

@@ -20,6 +20,8 @@ export const leaseSeconds = 3;
 export interface DemoBackend {
   /** URL of a database role that can create the table. */
   url: string;
+  /** URL of the workers' role, which cannot remove the guard. */
+  workerUrl: string;
   /** Flags and environment variables with which `fenceline exec` connects as this worker. */
   access(worker: string): Promise<{ flags: string[]; env: Record<string, string> }>;
   /** Creates the resource if necessary. Called after the table exists. */
@@ -68,7 +70,7 @@ const start = async (
       ...env,
       WORKER: name,
       WORK_SECONDS: String(seconds),
-      DATABASE_URL: backend.url,
+      DATABASE_URL: backend.workerUrl,
       PROVIDER_URL: provider,
     },
     stdio: ["ignore", "pipe", "pipe"],
@@ -159,7 +161,7 @@ const runSteps = async (
   await bob.waitForLine("was paid");
   await bob.ended;
 
-  step("alice resumes and tries to write, request payment and save a checkpoint");
+  step("alice resumes and tries to write, remove the guard, request payment and save a checkpoint");
   indented("Without fencing, she would overwrite bob's work, and the order would be paid for twice.");
   command("kill -CONT alice");
   process.kill(alice.program, "SIGCONT");

@@ -22,6 +22,10 @@ try {
   if (!(error instanceof Error && "code" in error && "detail" in error)) throw error;
   console.log(`REJECTED by the database: ${String(error.code)} ${error.message} ${String(error.detail)}`);
   process.exitCode = 5;
+  await client.query("drop trigger fenceline_statement on orders").then(
+    () => console.log("removed the guard"),
+    (denied: Error) => console.log(`REJECTED removing the guard: ${denied.message}`),
+  );
 }
 try {
   const wage = { name: "wage", id: `order 1, ${name}` };

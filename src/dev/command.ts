@@ -14,10 +14,11 @@ import { devDirectory, findDev } from "../runtime/dev-server.ts";
 import type { ProcessLike } from "../runtime/lifecycle.ts";
 import { formatMicroTime } from "../runtime/microtime.ts";
 import { type DirectoryLock, lockDirectory } from "./claim.ts";
-import { prepareDatabase, resolveDatabase } from "./database.ts";
+import { resolveDatabase } from "./database.ts";
 import { readManifests } from "./manifests.ts";
 import { type Postgres, startPostgres } from "./postgres.ts";
 import { listBinDirectories } from "./programs.ts";
+import { prepareDatabase } from "./roles.ts";
 import { type Dev, type DevEvent, runServer } from "./server.ts";
 
 export interface DevDeps {
@@ -76,6 +77,9 @@ const banner = (
       `${where} (guards added here ${keep === undefined ? "are removed on exit" : "stay, because of --keep"})`,
     ]) ?? [["database", "none (using the in-memory scratch boundary)"]]),
     ...(dev.databaseUrlFile === undefined ? [] : [["database URL", dev.databaseUrlFile]]),
+    ...(dev.adminDatabaseUrlFile === undefined
+      ? []
+      : [["admin URL", `${dev.adminDatabaseUrlFile} (to change guarded tables; not for workers)`]]),
     ...(postgres === undefined ? [] : [["PostgreSQL", postgres.name]]),
     ["files", directory],
   ];

@@ -1,16 +1,12 @@
 /** The default database of `fenceline dev`: the user's own, or the server that `--postgres` starts. */
 import path from "node:path";
-import { z } from "zod";
 import type { DatabaseLogin } from "../api/database-login.ts";
 import { readAddresses } from "../cli/database.ts";
 import type { CliDeps } from "../cli/deps.ts";
 import { CliError } from "../cli/errors.ts";
 import { type Database, openDatabase, openFirst } from "../postgres/database.ts";
-import { migrate } from "../postgres/schema.ts";
-import { sql } from "../postgres/sql.ts";
 import { type DatabaseAddress, parseLogin } from "../postgres/url.ts";
 import type { Clock } from "../runtime/clock.ts";
-import type { Postgres } from "./postgres.ts";
 
 export interface DevDatabase {
   /** `host:port/database`. */
@@ -39,7 +35,7 @@ export const withLogin = async <T>(
   }
 };
 
-const toLogin = ({
+export const toLogin = ({
   user,
   password,
   host,
@@ -74,30 +70,6 @@ export const resolveDatabase = async (
   const login = toLogin(database.address);
   return { where: database.where, login, worker: login };
 };
-
-/** Creates the role `developer`. The guard cannot terminate a superuser's session, so a stalled one would block takeovers. */
-export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDatabase> =>
-  withLogin({ url }, clock, async (database, address) => {
-    await migrate(database);
-    const text = sql`do $do$ begin
-      if to_regrole('developer') is not null then return; end if;
-      create role developer login createdb createrole password ${address.password};
-      alter database postgres owner to developer;
-      grant fenceline_owner, fenceline_admin to developer;
-      -- Data kept by a version that handed out the superuser belongs to that role.
-      if exists (select from pg_tables where schemaname not in ('pg_catalog', 'information_schema', 'fenceline')) then
-        grant postgres to developer;
-      end if;
-    end $do$;
-    grant fenceline_worker to developer`;
-    await database.run({ text, row: z.unknown() });
-    return {
-      where: database.where,
-      login: { url },
-      worker: toLogin({ ...address, user: "developer" }),
-      embedded: true,
-    };
-  });
 
 /** Paths and contents of `urlFile` and of the certificate files that its URL names. */
 export const renderLoginFiles = (

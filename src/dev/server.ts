@@ -30,6 +30,7 @@ import type { Commit } from "./memapi/history.ts";
 import { makeMemApi } from "./memapi/memapi.ts";
 import type { Manifest } from "./manifests.ts";
 import { makeDevResources } from "./resources.ts";
+import { withOwnershipTransfer } from "./roles.ts";
 import { addDevRoutes } from "./routes.ts";
 import { makeScratch, type Scratch } from "./scratch.ts";
 
@@ -263,7 +264,10 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
         },
         settled: () => effects.settled(),
         drivers: {
-          PostgreSQL: (real) => scratch.inPlaceOf(cleanup.wrap(real)),
+          PostgreSQL: (real) =>
+            scratch.inPlaceOf(
+              cleanup.wrap(own?.embedded ? withOwnershipTransfer(real, own.login, clock) : real),
+            ),
           Gateway: (real) => (central === undefined ? { driver: effects.boundary } : real),
         },
       },
@@ -281,6 +285,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     tokenFile: path.join(folder, "token"),
     kubeconfig: path.join(folder, "kubeconfig"),
     ...(options.database !== undefined && { databaseUrlFile: path.join(folder, "database-url") }),
+    ...(own?.embedded && { adminDatabaseUrlFile: path.join(folder, "database-admin-url") }),
     ...(databases.length > 0 && { databases }),
   };
   const files: [string, string][] = [
@@ -290,6 +295,9 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     ...(own === undefined || found.databaseUrlFile === undefined
       ? []
       : renderLoginFiles(own.worker, found.databaseUrlFile)),
+    ...(own === undefined || found.adminDatabaseUrlFile === undefined
+      ? []
+      : renderLoginFiles(own.login, found.adminDatabaseUrlFile)),
     // Written last: its presence signals that the other files exist.
     [devFile(folder), `${JSON.stringify(found, undefined, 2)}\n`],
   ];

@@ -12,8 +12,10 @@ export interface DevServer {
   tokenFile: string;
   /** The kubeconfig of its embedded API server. */
   kubeconfig: string;
-  /** File containing the URL of its embedded database, if it started one. */
+  /** File containing the workers' URL of its default database, if it has one. */
   databaseUrlFile?: string;
+  /** File containing the superuser's URL of the PostgreSQL server that it started, if any. */
+  adminDatabaseUrlFile?: string;
   /** Every database that it may modify, as `host:port/database`. */
   databases?: string[];
 }

@@ -1,49 +1,18 @@
-/** Which databases `fenceline dev` uses, with which role, and what it leaves there. */
-import { chmod, mkdtemp, readFile, writeFile } from "node:fs/promises";
+/** Which databases `fenceline dev` uses, and what it leaves there. */
+import { writeFile } from "node:fs/promises";
 import path from "node:path";
-import { Client } from "pg";
 import { afterEach, beforeEach, expect, inject, test } from "vitest";
-import { acquire, connect } from "../../src/client/holding.ts";
-import { startPostgres } from "../../src/dev/postgres.ts";
-import { listBinDirectories } from "../../src/dev/programs.ts";
-import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
-import { findDev } from "../../src/runtime/dev-server.ts";
 import { startServer } from "../harness/postgres-servers/server.ts";
+import { makeHome, startDev } from "../support/postgres/dev.ts";
 import { killAllRuns, fenceline } from "../unit/cli/fenceline.ts";
 import { cli } from "../unit/cli/in-process.ts";
 
 const timeout = 120_000;
 let home: string;
 beforeEach(async () => {
-  home = await mkdtemp(path.join(inject("postgres").folder, "home-"));
-  await chmod(home, 0o755);
+  home = await makeHome();
 });
 afterEach(killAllRuns);
-
-const startDev = async (flags: string[], stdin = "") => {
-  const run = fenceline(["dev", ...flags], { HOME: home }, ["env"]);
-  run.child.stdin?.end(stdin);
-  await expect.poll(() => run.stdout() + run.stderr(), { timeout: 60_000 }).toContain("In other terminals");
-  const found = findDev({ HOME: home });
-  if (found === undefined) throw new Error(run.stderr());
-  const client = connect(found);
-  return {
-    banner: run.stdout(),
-    readUrl: () => readFile(found.databaseUrlFile ?? "", "utf8"),
-    acquire: (resource: string) => acquire(client, resource, { waitMs: 40_000 }),
-    async [Symbol.asyncDispose]() {
-      client.close();
-      run.child.kill("SIGINT");
-      expect([await run.ended, run.stderr()]).toEqual([0, ""]);
-    },
-  };
-};
-
-const openSession = async (url: string) => {
-  const client = new Client(url).on("error", () => {});
-  await client.connect();
-  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
-};
 
 const manifests = (name: string, url: string): string => `---
 {apiVersion: v1, kind: Secret, metadata: {name: ${name}}, stringData: {url: "${url}"}}
@@ -80,7 +49,11 @@ test("names and cleans up every database, and keeps guards that were there befor
   const insert = "insert into orders values (1)";
   for (let run = 0; run < 2; run += 1) {
     {
-      await using dev = await startDev(["-n", "shop", "-f", "-", "--database-url-file", urlFile], stdin);
+      await using dev = await startDev(
+        home,
+        ["-n", "shop", "-f", "-", "--database-url-file", urlFile],
+        stdin,
+      );
       expect(await dev.readUrl()).toBe(server.url("postgres", "orders"));
       for (const name of names) {
         expect(dev.banner).toContain(`127.0.0.1:${server.port}/${name}`);
@@ -114,7 +87,7 @@ test("restores the enforcement and connection tokens of an existing guard", { ti
       "manage:",
       "enforcement: Audit, connectionTokens: true, manage:",
     );
-    await using dev = await startDev(["-n", "shop", "-f", "-"], manifest);
+    await using dev = await startDev(home, ["-n", "shop", "-f", "-"], manifest);
     await (await dev.acquire("shop/orders")).release();
     await expect.poll(insert, { timeout: 30_000 }).toBe("accepted");
   }
@@ -145,44 +118,10 @@ test("does not start without a database role that can release the guard", { time
   const urlFile = path.join(home, "admin.url");
   await writeFile(urlFile, url);
   {
-    await using dev = await startDev([...flags, "--database-url-file", urlFile], manifest);
+    await using dev = await startDev(home, [...flags, "--database-url-file", urlFile], manifest);
     expect(dev.banner).not.toContain("dev write");
     await (await dev.acquire("shop/orders")).release();
   }
   expect((await query("select issuer from fenceline.mark")).rows).toEqual([{ issuer: null }]);
   await expect(query("insert into orders values (1)")).rejects.toThrow("missing_fencing_token");
 });
-
-test.each(["a new database", "data kept by a version that handed out the superuser"])(
-  "--postgres takes over from a holder that stalls in its transaction, with %s",
-  { timeout },
-  async (data) => {
-    const keep = path.join(home, "kept");
-    const create = "create table if not exists orders (id int)";
-    if (data !== "a new database") {
-      const folders = listBinDirectories(process.env["PATH"]);
-      const old = await startPostgres({
-        folders,
-        from: [import.meta.dirname],
-        keep,
-        clock: systemClock,
-        random: systemRandom,
-      });
-      await using superuser = await openSession(old.url);
-      await superuser.query(create);
-      await old.stop();
-    }
-    await using dev = await startDev(["--postgres", "--keep", keep]);
-    await using session = await openSession(await dev.readUrl());
-    await session.query(create);
-    const stalled = await dev.acquire("shop/orders");
-    await expect(session.query("insert into orders values (1)")).rejects.toThrow("missing_fencing_token");
-    await session.query(
-      `begin; select fenceline.enter('shop/orders', ${stalled.token}); insert into orders values (1)`,
-    );
-    await stalled.release();
-    await using next = await dev.acquire("shop/orders");
-    expect(next.token).toBeGreaterThan(stalled.token);
-    await expect(session.query("commit")).rejects.toThrow(/terminat|not queryable/);
-  },
-);

@@ -170,7 +170,7 @@ export const withEffects = async <T>(
     return withGateway(flags, resources[0] ?? "", deps, (send) => use(gatewaySource(send, resources)));
   }
   if (dev !== undefined && dev.databaseUrlFile === undefined) return use(devSource(deps));
-  const { databaseUrlFile } = dev ?? flags;
+  const databaseUrlFile = dev?.adminDatabaseUrlFile ?? (dev ?? flags).databaseUrlFile;
   const named = databaseUrlFile === undefined ? flags : { ...flags, databaseUrlFile };
   return withDatabase(named, deps, (database) => use(databaseSource(makePostgresLedger(database))));
 };

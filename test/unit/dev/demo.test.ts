@@ -10,7 +10,7 @@ import { expect, it } from "vitest";
 
 const demo = path.join(import.meta.dirname, "../../../deploy/demo/demo.ts");
 
-it("rejects stale writes, keeps the newest row, pays once, completes the task and cleans up", {
+it("is Fenced, rejects stale writes, keeps the newest row, pays once, completes the task and cleans up", {
   timeout: 180_000,
 }, async () => {
   const directory = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
@@ -19,6 +19,10 @@ it("rejects stale writes, keeps the newest row, pays once, completes the task an
   const { stdout } = await promisify(execFile)(process.execPath, [demo], {
     env: { PATH: process.env["PATH"], HOME: "/nonexistent", TMPDIR: directory },
   });
+  expect(stdout).toMatch(/alice │ granted token \d+ \(Fenced\)\n[^]*bob +│ granted token \d+ \(Fenced\)\n/);
+  expect(stdout).toMatch(/GUARANTEE .*\n +orders +\d+ +Fenced +True /);
+  expect(stdout).toMatch(/alice │ REJECTED removing the guard: must be owner of \w+ orders\n/);
+  expect(stdout).not.toMatch(/Advisory|may get through/);
   const [, offered, accepted] =
     /REJECTED .* FNC01 .*"offered" : "(\d+)", "accepted" : "(\d+)"/.exec(stdout) ?? [];
   expect(Number(offered)).toBeGreaterThan(0);

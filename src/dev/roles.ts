@@ -1,0 +1,128 @@
+/**
+ * The roles of the server that `--postgres` starts.
+ *
+ * | Role | Used by | Owns |
+ * | --- | --- | --- |
+ * | `developer` | workers | what it creates, until a table is guarded |
+ * | `postgres` | the controller, and changes to guarded tables | the guard, guarded tables and their schemas |
+ */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import type { DatabaseLogin } from "../api/database-login.ts";
+import type { RunningDriver } from "../boundary/definition.ts";
+import type { Database } from "../postgres/database.ts";
+import { DatabaseError } from "../postgres/errors.ts";
+import { migrate } from "../postgres/schema.ts";
+import { sql } from "../postgres/sql.ts";
+import type { Clock } from "../runtime/clock.ts";
+import { type DevDatabase, toLogin, withLogin } from "./database.ts";
+import type { Postgres } from "./postgres.ts";
+
+/** The role's comment. It marks a kept server as set up, so that later changes by its user persist. */
+const setupMarker = "Fenceline development worker, version 1";
+
+const writePrivileges = "select, insert, update, delete, truncate, references";
+
+const createRole = `do $do$ begin
+  if to_regrole('developer') is null then create role developer login createdb createrole; end if;
+  -- Before PostgreSQL 16, CREATEROLE lets a role join any other.
+  if current_setting('server_version_num')::integer < 160000 then alter role developer nocreaterole; end if;
+end $do$`;
+
+/** Version 0.1.0 handed out the superuser or its privileges, so it can own the objects in a kept database. */
+const transferToDeveloper = `do $do$ declare statement text; begin
+  for statement in select format('alter %s %s owner to developer', replace(i.type, 'composite type', 'type'), i.identity)
+    from (
+      select tableoid, oid, relowner from pg_class where relkind in ('r', 'p', 'v', 'm', 'f', 'S')
+      union all select tableoid, oid, proowner from pg_proc
+      union all select tableoid, oid, typowner from pg_type where typtype in ('c', 'd', 'e', 'r')
+      union all select tableoid, oid, nspowner from pg_namespace where nspname !~ '^(fenceline$|pg_)'
+      union all select tableoid, oid, datdba from pg_database where datname = current_database()
+    ) o (class, id, owner) cross join pg_identify_object(o.class, o.id, 0) i
+    -- Lower OIDs are built in. Extension members, row types and owned sequences follow another object.
+    where o.id >= 16384 and o.owner = 'postgres'::regrole and coalesce(i.schema, '') !~ '^(fenceline$|pg_)'
+      and not exists (select from pg_depend d where (d.classid, d.objid, d.objsubid) = (o.class, o.id, 0)
+        and (d.deptype in ('e', 'i') or d.deptype = 'a' and i.type = 'sequence'))
+  loop execute statement; end loop;
+  if to_regnamespace('public') is not null then alter schema public owner to developer; end if;
+end $do$`;
+
+const restrictRole = `revoke postgres, fenceline_owner, fenceline_admin from developer;
+  grant fenceline_worker, fenceline_reader to developer;
+  alter database postgres owner to postgres;
+  grant all on database postgres to developer;
+  alter default privileges grant ${writePrivileges} on tables to developer;
+  alter default privileges grant all on sequences to developer;
+  alter default privileges grant all on schemas to developer`;
+
+/** An owner can disable the triggers of its table, or drop its schema. */
+const transferGuarded = `do $do$ declare statement text; begin
+  for statement in
+    with guarded as (select c.* from fenceline.guarded g cross join fenceline.members(g.relid) m join pg_class c on c.oid = m.relid)
+    select format('alter table %s owner to postgres; grant ${writePrivileges} on %1$s to developer', c.oid::regclass)
+        || coalesce((select string_agg(format('; grant all on sequence %s to developer', s.oid::regclass), '')
+          from pg_depend d join pg_class s on s.oid = d.objid and s.relkind = 'S'
+          where (d.classid, d.refclassid, d.refobjid) = (s.tableoid, s.tableoid, c.oid) and d.deptype in ('a', 'i')), '')
+      from guarded c where c.relowner = 'developer'::regrole
+    union select format('alter schema %I owner to postgres; grant all on schema %1$I to developer', n.nspname)
+      from guarded c join pg_namespace n on n.oid = c.relnamespace where n.nspowner = 'developer'::regrole
+  loop execute statement; end loop;
+end $do$`;
+
+const run = (database: Database, text: string) =>
+  database.run({ text, row: z.unknown() }, { lockMs: 2_000, withinMs: 60_000 });
+
+/** Installs the guard's schema and sets up `developer`. @throws DatabaseError */
+export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDatabase> =>
+  withLogin({ url }, clock, async (database, address) => {
+    await migrate(database);
+    const marked = await run(
+      database,
+      sql`select where shobj_description(to_regrole('developer'), 'pg_authid') = ${setupMarker}`,
+    );
+    if (marked.length === 0) {
+      await run(database, createRole);
+      const names = await database.run({
+        text: "select datname as name from pg_database where datallowconn and not datistemplate",
+        row: z.object({ name: z.string() }),
+      });
+      for (const { name } of names)
+        await withLogin(toLogin({ ...address, database: name }), clock, (one) =>
+          run(one, transferToDeveloper),
+        );
+      await run(database, `${restrictRole}; ${sql`comment on role developer is ${setupMarker}`}`);
+    }
+    // Stable across runs, and does not reveal the superuser's password.
+    const password = createHash("sha256").update(`developer:${address.password}`).digest("hex").slice(0, 32);
+    await run(database, sql`alter role developer password ${password}`);
+    return {
+      where: database.where,
+      login: { url },
+      worker: toLogin({ ...address, user: "developer", password }),
+      embedded: true,
+    };
+  });
+
+/** Takes guarded tables from `developer` before each verification, which covers guards that were installed manually. */
+export const withOwnershipTransfer = (
+  real: RunningDriver,
+  superuser: DatabaseLogin,
+  clock: Clock,
+): RunningDriver => ({
+  ...real,
+  async driver(resource, options) {
+    const reached = await real.driver(resource, options);
+    if (reached.kind !== "reached") return reached;
+    const { boundary } = reached;
+    const verify: typeof boundary.verify = async (signal) => {
+      await withLogin(superuser, clock, (database) => run(database, transferGuarded)).catch(
+        (error: unknown) => {
+          // The verification reports the remaining owner, and the next one tries again.
+          if (!(error instanceof DatabaseError)) throw error;
+        },
+      );
+      return boundary.verify(signal);
+    };
+    return { ...reached, boundary: { ...boundary, verify } };
+  },
+});

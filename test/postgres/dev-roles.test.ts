@@ -1,0 +1,105 @@
+/** The database roles of `fenceline dev --postgres`. */
+import path from "node:path";
+import { Client } from "pg";
+import { afterEach, expect, test } from "vitest";
+import { withLogin } from "../../src/dev/database.ts";
+import { startPostgres } from "../../src/dev/postgres.ts";
+import { listBinDirectories } from "../../src/dev/programs.ts";
+import { migrate } from "../../src/postgres/schema.ts";
+import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
+import { makeHome, startDev } from "../support/postgres/dev.ts";
+import { killAllRuns } from "../unit/cli/fenceline.ts";
+
+afterEach(killAllRuns);
+
+const openSession = async (url: string) => {
+  const client = new Client(url).on("error", () => {});
+  await client.connect();
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
+};
+
+const create = `create type state as enum ('new');
+  create table orders (id serial, state state) partition by range (id);
+  create table orders_all partition of orders default;
+  create schema office; create table office.notes (id serial); create view office.latest as select from office.notes;
+  insert into orders (state) values ('new')`;
+
+/** Prepares the kept database as an earlier release did, and creates the tables as the role that it handed out. */
+const earlierReleases: Record<string, (url: string) => Promise<void>> = {
+  "158f451": async (url) => {
+    await using superuser = await openSession(url);
+    await superuser.query(create);
+  },
+  "388092f": async (url) => {
+    await withLogin({ url }, systemClock, (database) => migrate(database));
+    await using superuser = await openSession(url);
+    await superuser.query(`create role developer login createdb createrole password '${new URL(url).password}';
+      alter database postgres owner to developer;
+      grant fenceline_owner, fenceline_admin, fenceline_worker to developer`);
+    await using developer = await openSession(url.replace("//postgres:", "//developer:"));
+    await developer.query(`${create}; select fenceline.guard('orders', 'shop/orders')`);
+  },
+};
+
+const removals = [
+  "alter table orders disable trigger all",
+  "alter table orders_all disable trigger fenceline_row",
+  "drop trigger fenceline_statement on orders",
+  "alter table orders detach partition orders_all",
+  "alter table orders owner to developer",
+  "select fenceline.unguard('orders')",
+  "select fenceline.configure_policy('shop/orders', enforcement => 'Audit')",
+  "update fenceline.mark set granted = 0",
+  "drop schema fenceline cascade",
+  "drop schema public cascade",
+  "set session_replication_role = replica",
+  "set role postgres",
+  "grant fenceline_migrator to developer",
+];
+
+test.each(["a new database", ...Object.keys(earlierReleases)])(
+  "is Fenced, with a worker that can neither remove the guard nor block a takeover: %s",
+  { timeout: 120_000 },
+  async (release) => {
+    const home = await makeHome();
+    const keep = path.join(home, "kept");
+    const prepare = earlierReleases[release];
+    if (prepare !== undefined) {
+      const old = await startPostgres({
+        folders: listBinDirectories(process.env["PATH"]),
+        from: [import.meta.dirname],
+        keep,
+        clock: systemClock,
+        random: systemRandom,
+      });
+      await prepare(old.url).finally(() => old.stop());
+    }
+    await using dev = await startDev(home, ["--postgres", "--keep", keep]);
+    const url = new URL(await dev.readUrl());
+    await using worker = await openSession(url.href);
+    if (prepare === undefined) await worker.query(create);
+    const stalled = await dev.acquire("shop/orders");
+    expect(stalled.guarantee).toBe("Fenced");
+
+    for (const text of removals)
+      await expect(worker.query(text), text).rejects.toMatchObject({ code: "42501" });
+    url.username = "postgres";
+    await expect(openSession(url.href)).rejects.toThrow("password authentication failed");
+    const insert = "insert into orders (state) values ('new')";
+    await expect(worker.query(insert)).rejects.toThrow("missing_fencing_token");
+
+    // Objects without a guard stay with the worker.
+    await worker.query(`create table if not exists orders (id int); create table more (id int); create schema other;
+      alter table office.notes add text text; drop view office.latest; alter type state add value 'paid'`);
+    await using admin = await openSession(await dev.readAdminUrl());
+    await admin.query("alter table orders add note text; create table items (id serial)");
+    await worker.query("insert into items default values");
+    expect((await worker.query("select id, note from orders")).rows).toEqual([{ id: 1, note: null }]);
+
+    await worker.query(`begin; select fenceline.enter('shop/orders', ${stalled.token}); ${insert}`);
+    await stalled.release();
+    await using next = await dev.acquire("shop/orders");
+    expect(next.token).toBeGreaterThan(stalled.token);
+    await expect(worker.query("commit")).rejects.toThrow(/terminat|not queryable/);
+  },
+);
