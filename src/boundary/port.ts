@@ -53,10 +53,11 @@ export interface RoleScope {
  *
  * - `proven`: it rejected a stale token and a missing token, and has no known bypass.
  * - `open`: `message` describes a bypass and how to close it. The spec requests an `intended` one, so it is not repaired.
+ *   `cause` is the bypass alone, for events, if the remedy is long.
  */
 export type Verification =
   | { outcome: "proven" /** Set if weaker than `Fenced`. */; guarantee?: "Idempotent"; scope?: RoleScope }
-  | { outcome: "open"; message: string; intended?: true; scope?: RoleScope }
+  | { outcome: "open"; message: string; cause?: string; intended?: true; scope?: RoleScope }
   | { outcome: "unknown"; message: string };
 
 export type InstallResult = { outcome: "ok" } | { outcome: "failed"; message: string };

@@ -9,7 +9,11 @@ const { server, db } = await startDatabase();
 const env = { HOME: "/nonexistent", FENCELINE_DATABASE_URL: server.url("postgres", db.name) };
 const guard = (...args: string[]) => cli(["guard", ...args], { env });
 const wanted = { mode: "Hold", advance: "OnGrant", tables: [] } as const;
-const open = (text: string) => ({ outcome: "open", message: expect.stringContaining(text) });
+const open = (text: string) => ({
+  outcome: "open",
+  cause: expect.any(String),
+  message: expect.stringContaining(text),
+});
 
 test("install changes only the settings whose flags are given", async () => {
   const { table, resource, write } = await guardedWith(db, "true, '{worker}', 'Audit'");

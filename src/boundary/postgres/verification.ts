@@ -119,6 +119,7 @@ export const examine = async (
 
 const open = (what: string, closeWith: string, others = 0): Extract<Verification, { outcome: "open" }> => ({
   outcome: "open",
+  cause: what,
   message: `${what}: ${closeWith.replace(/^-- /, "")}${others > 0 ? ` (and ${others} more: see fenceline guard verify)` : ""}`,
 });
 

@@ -27,6 +27,8 @@ export interface Findings {
   boundary: "guarded" | "none" | BoundaryFailure;
   /** The installed guard's bypass, or why the guard could not be probed. */
   open: string | undefined;
+  /** `open` without its remedy, for events. */
+  openCause?: string | undefined;
   /** The number of side effects with an unknown outcome. */
   unknownEffects: number;
 }

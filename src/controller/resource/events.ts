@@ -1,5 +1,5 @@
 /** Events on a FencedResource. Each note is self-contained and gives the holder, token and cause. */
-import { splitCode } from "../../api/checks.ts";
+import { findConditionCode, splitCode, withCode } from "../../api/checks.ts";
 import type { FencedResourceStatus } from "../../api/fenced-resource.ts";
 import { type EventReason, reconciliationCondition, guaranteeMeaning } from "../../api/names.ts";
 import { holderDisplayName, type Names, showsExpired } from "./status-mirror.ts";
@@ -15,6 +15,8 @@ export interface EventInput {
   before: FencedResourceStatus | undefined;
   names: Names;
   after: FencedResourceStatus;
+  /** The guard's bypass, without its remedy. */
+  openCause: string | undefined;
   changes: readonly OwnershipChange[];
   /** The user and reason of each force-release, by holder. */
   forcedBy: Names;
@@ -117,7 +119,7 @@ export const eventsFor = (input: EventInput): PendingEvent[] => {
   if (before?.guarantee !== after.guarantee && after.guarantee !== undefined)
     events.push({
       reason: "GuaranteeChanged",
-      note: `the guarantee is ${after.guarantee}: ${guaranteeMeaning[after.guarantee]}${unguarded(after)}`,
+      note: `the guarantee is ${after.guarantee}: ${guaranteeMeaning[after.guarantee]}${unguarded(input)}`,
     });
   const needed = [before, after].map((status) => needsReconciliation(status));
   if (needed[0] === undefined && needed[1] !== undefined)
@@ -136,7 +138,16 @@ const needsReconciliation = (status: FencedResourceStatus | undefined): string |
   status?.conditions?.find(({ type }) => type === reconciliationCondition.type)?.message;
 
 /** Why the boundary weakens the guarantee. Empty if the resource has no boundary. */
-const unguarded = ({ conditions }: FencedResourceStatus): string => {
-  const guarded = conditions?.find(({ type }) => type === "BoundaryGuarded");
-  return guarded?.status === "False" && guarded.reason !== "NoBoundary" ? `; ${guarded.message}` : "";
+const unguarded = ({ after, openCause }: EventInput): string => {
+  const guarded = after.conditions?.find(({ type }) => type === "BoundaryGuarded");
+  if (guarded?.status !== "False" || guarded.reason === "NoBoundary") return "";
+  // The condition's message for these reasons can contain several SQL statements.
+  const causes: Record<string, string | undefined> = {
+    BoundaryOpen: openCause && `a stale write may get through: ${openCause}`,
+    BoundaryNotInstalled: "the guard is not installed",
+    LoginForbidden: "the controller's database role lacks fenceline_issuer",
+  };
+  const cause = causes[guarded.reason];
+  if (cause === undefined) return `; ${guarded.message}`;
+  return `; ${withCode(findConditionCode(guarded.type), cause)}: see the condition ${guarded.type}`;
 };

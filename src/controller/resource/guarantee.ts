@@ -20,6 +20,8 @@ export interface Proof {
   guarantee: Guarantee;
   /** Why the guarantee is Advisory although the guard is installed. */
   open: string | undefined;
+  /** `open` without its remedy, if the boundary separates the two. */
+  openCause?: string | undefined;
   scope?: RoleScope | undefined;
   events: readonly PendingEvent[];
 }
@@ -63,7 +65,9 @@ const probeGuard = async (
   if (after.outcome === "open" && after.message === found.message) return { found, events: [] };
   return {
     found: after,
-    events: [{ reason: "GuaranteeChanged", note: `a guard bypass was repaired: ${found.message}` }],
+    events: [
+      { reason: "GuaranteeChanged", note: `a guard bypass was repaired: ${found.cause ?? found.message}` },
+    ],
   };
 };
 
@@ -91,13 +95,20 @@ export const reconcileGuarantee = async (
         scope: tried.found.scope,
       };
     else if (tried.found.outcome === "open")
-      last = { hash: access.hash, at, open: tried.found.message, scope: tried.found.scope };
+      last = {
+        hash: access.hash,
+        at,
+        open: tried.found.message,
+        openCause: tried.found.cause,
+        scope: tried.found.scope,
+      };
     else if (before === undefined || elapsed(before.at, at) >= proofValidMs)
       // The result is not cached, so the next reconcile probes again.
       return { ...unproven, open: `the guard could not be verified: ${tried.found.message}`, events };
     proof.last = last;
   }
-  if (last?.open !== undefined) return { ...unproven, open: last.open, scope: last.scope, events };
+  if (last?.open !== undefined)
+    return { ...unproven, open: last.open, openCause: last.openCause, scope: last.scope, events };
   if (
     last !== before &&
     (proof.shownAt === undefined || elapsed(proof.shownAt, deps.clock.mono()) >= verifiedTimeIntervalMs)

@@ -70,6 +70,7 @@ export interface Memory {
       | {
           hash: string;
           open: string | undefined;
+          openCause?: string | undefined;
           guarantee?: "Idempotent" | undefined;
           scope?: RoleScope | undefined;
           at: MonoTime;

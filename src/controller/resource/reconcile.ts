@@ -49,7 +49,7 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   const hasKeys = resource.keys !== undefined;
   const sequence = await (hasKeys ? reconcileKeyedSequence : reconcileSequence)(context, bound, seen.mark);
   const boundary = await reconcileBoundary(context, seen, sequence);
-  const { guarantee, open, scope, events } = await reconcileGuarantee(
+  const { guarantee, open, openCause, scope, events } = await reconcileGuarantee(
     context,
     seen.access,
     boundary.findings,
@@ -63,6 +63,7 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     tokens: sequence.trouble,
     boundary: boundary.findings,
     open,
+    openCause,
     unknownEffects: await countUnknownEffects(context, seen),
   };
   const outcome = {

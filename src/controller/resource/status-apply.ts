@@ -116,6 +116,7 @@ export const reconcileStatus = async (
     before: object.status,
     names,
     after: status,
+    openCause: found.findings.openCause,
     changes,
     forcedBy: memory.forcedBy,
     durationSeconds: lease?.view.durationSeconds ?? resource.durationSeconds,

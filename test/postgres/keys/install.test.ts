@@ -89,6 +89,7 @@ test("install keeps an omitted key column, and verify reports one that differs f
     await db.admin.query("select fenceline.guard_keys($1, $2, $3)", [table, resource, column]);
     expect(await boundary.verify()).toEqual({
       outcome: "open",
+      cause: expect.not.stringContaining("select "),
       message: expect.stringContaining("declared with the key column id"),
     });
     await db.admin.query(printedRepair(await guard(`verify ${target} --key-column id`)).sql);
@@ -99,6 +100,7 @@ test("install keeps an omitted key column, and verify reports one that differs f
   await db.admin.query(`create table whole (id int); select fenceline.guard('whole', '${resource}')`);
   expect(await boundary.verify()).toEqual({
     outcome: "open",
+    cause: expect.stringContaining("unlike other tables"),
     message: expect.stringContaining("unlike other tables"),
   });
 });

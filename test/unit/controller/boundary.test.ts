@@ -239,6 +239,45 @@ describe("a high-water mark", () => {
   });
 });
 
+describe("an SQL remedy is in the condition but not in the event", () => {
+  const remedy = "grant fenceline_issuer to shop";
+  test.for([
+    [
+      "for a bypass",
+      {
+        verify: async () => ({
+          outcome: "open",
+          cause: "it is exposed",
+          message: `it is exposed: ${remedy}`,
+        }),
+      },
+      "a stale write may get through: it is exposed",
+    ],
+    [
+      "for a missing privilege",
+      { marks: async () => ({ outcome: "forbidden", command: remedy }) },
+      "the controller's database role lacks fenceline_issuer",
+    ],
+    [
+      "for a failed installation",
+      {
+        marks: async () => ({ outcome: "missing" }),
+        install: async () => ({ outcome: "failed", message: remedy }),
+      },
+      "the guard is not installed",
+    ],
+  ] as const)("%s", async ([, behavior, cause]) => {
+    const { world, process, old } = await setup();
+    Object.assign(old, behavior);
+    await world.apply(behind("old"));
+    await world.until("reported", () => world.reasons(process).includes("GuaranteeChanged"));
+    expect((await world.condition("BoundaryGuarded"))?.message).toContain(remedy);
+    expect(process.emitted.find(({ reason }) => reason === "GuaranteeChanged")?.note).toBe(
+      `the guarantee is Advisory: reduces overlap, does not exclude it; [FL018] ${cause}: see the condition BoundaryGuarded`,
+    );
+  });
+});
+
 describe("a closed boundary", () => {
   test("is reported as closed, with the cause, if reopening fails", async () => {
     const { world, process, old } = await setup();
