@@ -99,6 +99,33 @@ spec:
                   default: false
                   description: If true, the resource has moved to another store and no more tokens can be reserved here. Default false.
                   type: boolean
+                database:
+                  description: "With the PostgreSQL token store: the range that the database may issue. Tokens continue above it after a restore."
+                  type: object
+                  properties:
+                    server:
+                      type: string
+                      minLength: 1
+                      maxLength: 253
+                      description: "Identifies one run of the database server: 1 to 253 characters. A restart, failover or restore changes it."
+                    base:
+                      type: string
+                      pattern: ^(0|[1-9][0-9]{0,18})$
+                      description: "Upper bound of the tokens issued before this run: a decimal string."
+                      x-kubernetes-validations:
+                        - rule: size(self) < 19 || self <= '9223372036854775807'
+                          message: must not exceed the maximum token, 9223372036854775807
+                    limit:
+                      type: string
+                      pattern: ^(0|[1-9][0-9]{0,18})$
+                      description: "Upper bound of all tokens that the database has issued: a decimal string."
+                      x-kubernetes-validations:
+                        - rule: size(self) < 19 || self <= '9223372036854775807'
+                          message: must not exceed the maximum token, 9223372036854775807
+                  required:
+                    - server
+                    - base
+                    - limit
               required:
                 - base
                 - ceiling

@@ -50,6 +50,22 @@ const status = z
       .describe(
         "If true, the resource has moved to another store and no more tokens can be reserved here. Default false.",
       ),
+    database: z
+      .object({
+        server: z
+          .string()
+          .min(1)
+          .max(253)
+          .describe(
+            "Identifies one run of the database server: 1 to 253 characters. A restart, failover or restore changes it.",
+          ),
+        base: tokenField("Upper bound of the tokens issued before this run: a decimal string."),
+        limit: tokenField("Upper bound of all tokens that the database has issued: a decimal string."),
+      })
+      .optional()
+      .describe(
+        "With the PostgreSQL token store: the range that the database may issue. Tokens continue above it after a restore.",
+      ),
   })
   .meta({
     description: "State of the sequence. Written only by Fenceline.",

@@ -15,6 +15,7 @@ import type { KubeClient } from "../kube/types.ts";
 import { centralLogin, makeCentral } from "../token-store/central.ts";
 import { saveHistory } from "../postgres/statements/history.ts";
 import { makePostgresStore } from "../token-store/postgres.ts";
+import { withRecordedLimit } from "../token-store/recorded-limit.ts";
 import { makeStatusStore } from "../token-store/status.ts";
 import { makeTasks } from "../task-store/tasks.ts";
 import { makeWatches, type WatchDeps, type Watches } from "./watches.ts";
@@ -26,12 +27,18 @@ export interface Base extends WatchDeps {
 }
 
 /** Creates the token stores: FencedSequence status and, if configured, the installation's database. */
-const makeStores = ({ config, client, clock, random }: Base, issuer: string, { sequences }: Watches) => {
+const makeStores = ({ config, client, clock, random, log }: Base, issuer: string, { sequences }: Watches) => {
   const status = makeStatusStore({ client, issuer, clock, random, watched: sequences });
   const central =
     config.database === undefined ? undefined : makeCentral(centralLogin(config, client), clock);
   const postgres =
-    central === undefined ? undefined : makePostgresStore({ database: central, issuer, clock, random });
+    central &&
+    withRecordedLimit(makePostgresStore({ database: central, issuer, clock, random }), {
+      client,
+      issuer,
+      log,
+      watched: sequences,
+    });
   return {
     storeOf: ({ store }: Pick<ResourceSpec, "store">) => (store === "Status" ? status : postgres),
     central,

@@ -54,15 +54,18 @@ export const findStoreError = (state: SequenceState, issuer: string): string | u
     : undefined;
 };
 
-/** Equal ceilings count as PostgreSQL being behind, so that two leaders never unseal different stores. */
+/**
+ * Equal ceilings count as PostgreSQL being behind, so that two leaders never unseal different stores. A restore can
+ * unseal PostgreSQL, so Status is read first, and stays sealed if it records another server by now. [R]
+ */
 const unsealBehind = (
   { stores, resource }: StoreChange,
-  status: Token,
+  { ceiling: status, server }: OpenSequence,
   postgres: Token,
   signal?: AbortSignal,
 ) =>
   postgres > status
-    ? stores.Status.unseal(resource, postgres, signal)
+    ? stores.Status.unseal(resource, postgres, signal, server)
     : stores.PostgreSQL.unseal(resource, status < lastToken ? ((status + 1n) as Token) : status, signal);
 
 /** Performs one action of the table. Returns an error message on failure. */
@@ -73,8 +76,8 @@ const act = async (
 ): Promise<string | undefined> => {
   const { resource, target, stores, issuer } = change;
   const source = otherStore(target);
-  const [status, postgres] = [sealedCeiling(states.Status), sealedCeiling(states.PostgreSQL)];
-  if (status !== undefined && postgres !== undefined)
+  const [status, postgres] = [states.Status, sealedCeiling(states.PostgreSQL)];
+  if (status.state === "open" && status.sealed && postgres !== undefined)
     return findStoreError(await unsealBehind(change, status, postgres, signal), issuer);
   const [from, to] = [states[source], states[target]];
   if (sealedCeiling(from) !== undefined) return change.repair(target, to, sealedCeiling(from));

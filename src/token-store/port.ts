@@ -25,7 +25,8 @@ export type Reservation =
 
 /** The state of a sequence. `base` is its initial value; tokens above it may have been granted. */
 export type SequenceState =
-  | { state: "open"; base: Token; ceiling: Token; sealed: boolean; issuer: string }
+  /** `server` is set on a sealed FencedSequence that records the limit of a database (recorded-limit.ts). */
+  | { state: "open"; base: Token; ceiling: Token; sealed: boolean; issuer: string; server?: string }
   | { state: "missing" }
   | { state: "unopened" }
   /**
@@ -59,9 +60,24 @@ export interface SequenceStore {
    */
   seal(resource: ResourceKey, signal?: AbortSignal): Promise<SequenceState>;
 
-  /** Resumes reservations above `at`, but only if the sequence is sealed with a ceiling below `at`. [R] */
-  unseal(resource: ResourceKey, at: Token, signal?: AbortSignal): Promise<SequenceState>;
+  /**
+   * Resumes reservations above `at` and any recorded limit, but only if the sequence is sealed with a ceiling below `at`
+   * and still has the `server` that was read. [R]
+   */
+  unseal(resource: ResourceKey, at: Token, signal?: AbortSignal, server?: string): Promise<SequenceState>;
 }
+
+/**
+ * A store that a restore can roll back unnoticed. `server` changes whenever that may have happened, and a reservation
+ * reports it atomically.
+ */
+export interface DatabaseStore extends Omit<SequenceStore, "reserve"> {
+  reserve(
+    ...args: Parameters<SequenceStore["reserve"]>
+  ): Promise<Exclude<Reservation, { outcome: "reserved" }> | ServerBlock>;
+}
+
+export type ServerBlock = Extract<Reservation, { outcome: "reserved" }> & { server: string };
 
 /** Above the base of 0, so that a standby sequence is never taken as proof that no token was granted. */
 export const standbyCeiling = 1n as Token;

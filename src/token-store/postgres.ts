@@ -12,13 +12,7 @@ import {
   sequenceUnseal,
 } from "../postgres/statements/sequence.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
-import {
-  type Reservation,
-  type ResourceKey,
-  type SequenceState,
-  type SequenceStore,
-  standbyCeiling,
-} from "./port.ts";
+import { type DatabaseStore, type ResourceKey, type SequenceState, standbyCeiling } from "./port.ts";
 import { toFailedReservation } from "./refusal.ts";
 
 export interface PostgresStoreDeps {
@@ -59,7 +53,7 @@ const catchUnavailable = async <T>(
 
 const lost = (message: string): SequenceState => ({ state: "unavailable", message });
 
-export const makePostgresStore = ({ database, issuer, clock, random }: PostgresStoreDeps): SequenceStore => {
+export const makePostgresStore = ({ database, issuer, clock, random }: PostgresStoreDeps): DatabaseStore => {
   const run = async <Row>(statement: Statement<Row>, options: RunOptions): Promise<Row[]> => {
     for (let round = 1; ; round += 1) {
       try {
@@ -79,13 +73,18 @@ export const makePostgresStore = ({ database, issuer, clock, random }: PostgresS
 
   return {
     reserve: (resource: ResourceKey, count, atLeast, signal) =>
-      catchUnavailable<Reservation>(
+      catchUnavailable<Awaited<ReturnType<DatabaseStore["reserve"]>>>(
         async () => {
           // Cap at the largest token to prevent overflow.
           const lowest = atLeast > lastToken ? lastToken : atLeast;
           const [block] = await run(reserve(resource, count, lowest, issuer), { signal });
           if (block !== undefined)
-            return { outcome: "reserved", base: toToken(block.base), ceiling: toToken(block.ceiling) };
+            return {
+              outcome: "reserved",
+              ...block,
+              base: toToken(block.base),
+              ceiling: toToken(block.ceiling),
+            };
           const [row] = await run(sequenceState(resource), { signal });
           const refusal = toFailedReservation(toSequenceState(row), issuer);
           // The controller can open the sequence between the two statements.

@@ -43,11 +43,20 @@ export const sequenceState = (sequence: FencedSequence | undefined, resource: Re
       message: `FencedSequence ${metadata.name} has spec.resource ${spec.resource}, expected ${resource}`,
     };
   if (status === undefined) return { state: "unopened" };
-  const { issuer, sealed } = status;
+  const { issuer, sealed, database } = status;
   const ceiling = parseToken(status.ceiling) ?? noToken;
   if (status.uid !== metadata.uid) return { state: "copied", ceiling, issuer };
-  return { state: "open", base: parseToken(status.base) ?? noToken, ceiling, sealed, issuer };
+  const base = parseToken(status.base) ?? noToken;
+  return { state: "open", base, ceiling, sealed, issuer, ...(database && { server: database.server }) };
 };
+
+/** A FencedSequence to create. The API server ignores a status on creation. */
+export const newSequence = (resource: ResourceKey) => ({
+  apiVersion,
+  kind: fencedSequenceKind.kind,
+  metadata: { name: sequenceName(resource) },
+  spec: { resource },
+});
 
 /** Maximum tries after conflicts or lost responses. */
 const maxRounds = 6;
@@ -71,7 +80,7 @@ type Next =
   | { kind: "answer"; reservation: Reservation };
 
 /** Maps API server errors to `unavailable`. */
-const catchUnavailable = async <T>(
+export const catchUnavailable = async <T>(
   signal: AbortSignal | undefined,
   run: () => Promise<T>,
   unavailable: (message: string) => T,
@@ -104,9 +113,9 @@ const seal: SequenceTransition = (found) => {
 };
 
 const unsealAt =
-  (at: Token): SequenceTransition =>
+  (at: Token, server: string | undefined): SequenceTransition =>
   (found) =>
-    found.state === "open" && found.sealed && found.ceiling < at
+    found.state === "open" && found.sealed && found.ceiling < at && found.server === server
       ? { base: found.base, ceiling: at, sealed: false }
       : undefined;
 
@@ -206,11 +215,7 @@ export const makeStatusStore = ({
     sequenceState(await fetch(resource, signal), resource);
 
   const make = (resource: ResourceKey, signal?: AbortSignal): Promise<WriteResult<FencedSequence>> =>
-    client.create(
-      fencedSequenceKind,
-      { ...typeMeta, metadata: { name: sequenceName(resource) }, spec: { resource } },
-      signal,
-    );
+    client.create(fencedSequenceKind, newSequence(resource), signal);
 
   const applyTransition = async (
     resource: ResourceKey,
@@ -238,9 +243,11 @@ export const makeStatusStore = ({
       if (found.state === "unavailable" || ("issuer" in found && found.issuer !== issuer)) return found;
       const planned = plan(found);
       if (planned === undefined) return found;
+      // The database may have been restored, so its final ceiling does not cover the tokens that it issued. [R]
+      const limit = parseToken(sequence.status?.database?.limit ?? "0") ?? noToken;
       const status = {
         base: planned.base.toString(),
-        ceiling: planned.ceiling.toString(),
+        ceiling: higher(planned.ceiling, limit).toString(),
         uid: sequence.metadata.uid,
         issuer,
         sealed: planned.sealed,
@@ -279,8 +286,6 @@ export const makeStatusStore = ({
       ),
     open: (resource, at, signal) => transition(resource, openAt(at), signal),
     seal: (resource, signal) => transition(resource, seal, signal),
-    unseal: (resource, at, signal) => transition(resource, unsealAt(at), signal),
+    unseal: (resource, at, signal, server) => transition(resource, unsealAt(at, server), signal),
   };
 };
-
-const typeMeta = { apiVersion, kind: fencedSequenceKind.kind };

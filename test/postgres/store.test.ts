@@ -2,7 +2,12 @@ import { describe, expect, inject, test } from "vitest";
 import { DatabaseError } from "../../src/postgres/errors.ts";
 import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
 import { makePostgresStore } from "../../src/token-store/postgres.ts";
-import type { Reservation } from "../../src/token-store/port.ts";
+import { makeMemApi } from "../../src/dev/memapi/memapi.ts";
+import { makeKubeClient } from "../../src/kube/client.ts";
+import { silentLogger } from "../../src/runtime/logger.ts";
+import { limitHeadroom, withRecordedLimit } from "../../src/token-store/recorded-limit.ts";
+import { runProgram } from "../harness/postgres-servers/lab.ts";
+import type { Reservation, ResourceKey } from "../../src/token-store/port.ts";
 import { type Database, openDatabase } from "../../src/postgres/database.ts";
 import { parseDatabaseUrl } from "../../src/postgres/url.ts";
 import { noToken } from "../../src/core/token.ts";
@@ -10,14 +15,21 @@ import { storeContract } from "../contract/store.ts";
 import { until } from "../harness/local-cluster/process.ts";
 import { startTcpProxy } from "../harness/fault-proxy/tcp.ts";
 import { startDatabase } from "../support/postgres/file.ts";
-import { startServer } from "../harness/postgres-servers/server.ts";
-import { fencedDatabase, issuerName } from "../support/postgres/world.ts";
+import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
+import { fencedDatabase, issuerName, openServer } from "../support/postgres/world.ts";
 
 const { server, db } = await startDatabase();
 const database = db.open();
 
+const timing = { clock: systemClock, random: systemRandom };
+const client = makeKubeClient(makeMemApi(timing).transport({ name: "store" }));
+
 const storeOn = (run: Database["run"], issuer = issuerName) =>
-  makePostgresStore({ database: { run }, issuer, clock: systemClock, random: systemRandom });
+  withRecordedLimit(makePostgresStore({ database: { run }, issuer, ...timing }), {
+    client,
+    issuer,
+    log: silentLogger,
+  });
 
 const lost = (kind: "unknown" | "refused", sqlstate?: string) =>
   Promise.reject(new DatabaseError(kind, "the test cut the connection", sqlstate));
@@ -124,5 +136,50 @@ describe("a server that fails between and within statements", () => {
     await way.end();
     await there[Symbol.asyncDispose]();
     await own[Symbol.asyncDispose]();
+  });
+});
+
+describe("a restored sequence continues above every earlier token", () => {
+  const reserveAfter = async (resource: ResourceKey, before: Database, restore: () => Promise<Database>) => {
+    const lost = await storeOn((...args) => before.run(...args)).reserve(resource, 64n, noToken);
+    expect(lost).toEqual({ outcome: "reserved", base: 0n, ceiling: 64n });
+    const after = await restore();
+    const store = storeOn((...args) => after.run(...args));
+    expect(await store.read(resource)).toMatchObject({ state: "open", ceiling: 0n });
+    return store.reserve(resource, 1n, noToken);
+  };
+
+  test("from a volume snapshot, which keeps the server's identifier and timeline", async () => {
+    await using stack = new AsyncDisposableStack();
+    const own = stack.use(await startServer(inject("postgres")));
+    const there = await fencedDatabase(own);
+    const open = (at: PostgresServer) =>
+      stack.adopt(openServer(at, "issuer", there.name), (each) => each.end());
+    await there.admin.query("select fenceline.sequence_open('shop/snapshot', 0, $1)", [issuerName]);
+    await own.stop();
+    const snapshot = stack.use(await own.copy());
+    await own.start();
+    const block = await reserveAfter("shop/snapshot", open(own), async () => {
+      await snapshot.start();
+      return open(snapshot);
+    });
+    expect(block).toMatchObject({ base: 64n + limitHeadroom });
+  });
+
+  test.for([
+    ["recreated", "--clean", ""],
+    ["truncated", "--data-only", "truncate fenceline.sequence;"],
+  ] as const)("from a dump, into a %s table of the running server", async ([name, flag, first]) => {
+    await using there = await fencedDatabase(server);
+    const resource = `shop/${name}` as const;
+    await there.admin.query("select fenceline.sequence_open($1, 0, $2)", [resource, issuerName]);
+    const url = server.url("postgres", there.name);
+    const dump = runProgram("pg_dump", [flag, "--table=fenceline.sequence", url]);
+    const issuer = there.open();
+    const block = await reserveAfter(resource, issuer, async () => {
+      runProgram("psql", ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-o", "/dev/null", url], first + dump);
+      return issuer;
+    });
+    expect(block).toMatchObject({ base: 64n + limitHeadroom });
   });
 });

@@ -112,7 +112,7 @@ const planByState = (input: SequenceInput): SequencePlan => {
       return {
         kind: "open",
         at: jumped(highestKnown(input, sequence.ceiling)),
-        why: "the FencedSequence was restored from a copy and may be behind the granted tokens",
+        why: "the sequence was restored from a copy and may be behind the granted tokens",
       };
     case "open":
       if (sequence.issuer !== issuer) return foreign(sequence.issuer);

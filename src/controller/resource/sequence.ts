@@ -101,6 +101,21 @@ const reconcileStoreChange = async (
   return { ...result, events: [...events, ...result.events], store: target };
 };
 
+/**
+ * Earlier releases recorded no limit (token-store/recorded-limit.ts). Without this, a sequence would stay unprotected
+ * after an upgrade until its next reservation. After a failure, the next reconcile tries again.
+ */
+const ensureRecordedLimit = async (
+  { deps, resource, signal }: ReconcileContext,
+  store: SequenceStore,
+  ceiling: Token,
+): Promise<void> => {
+  const key = keyOf(resource);
+  const range = deps.caches.sequences.get({ name: sequenceName(key) })?.status?.database;
+  const limit = parseOptionalToken(range?.limit);
+  if (limit === undefined || limit < ceiling) await store.reserve(key, 0n, ceiling, signal);
+};
+
 /** `mark` is the high-water mark just read from an OnGrant boundary. */
 export const reconcileSequence = async (
   context: ReconcileContext,
@@ -131,5 +146,7 @@ export const reconcileSequence = async (
   if (status && postgres && (previous !== resource.store || sealedCeiling(cachedSequence) !== undefined))
     return reconcileStoreChange(context, { Status: status, PostgreSQL: postgres }, { lease, mark });
   const result = await makeConsistent(context, store, cachedSequence, { lease, mark });
+  if (resource.store === "PostgreSQL" && result.trouble === undefined)
+    await ensureRecordedLimit(context, store, result.ceiling ?? noToken);
   return memory.hasStandby ? { ...result, store: resource.store } : result;
 };

@@ -24,6 +24,8 @@ import type { Transport } from "../../../src/kube/types.ts";
 import type { Clock, Random } from "../../../src/runtime/clock.ts";
 import { silentLogger } from "../../../src/runtime/logger.ts";
 import { makeMetrics } from "../../../src/runtime/metrics.ts";
+import type { DatabaseStore } from "../../../src/token-store/port.ts";
+import { withRecordedLimit } from "../../../src/token-store/recorded-limit.ts";
 import { makeStatusStore } from "../../../src/token-store/status.ts";
 
 export interface ProcessOptions {
@@ -40,6 +42,8 @@ export interface ProcessOptions {
   leads: "elected" | "always" | "never";
   /** Reserves without the watch cache, as if it lagged. Otherwise reservations would rarely conflict. */
   hasStaleSequences?: boolean;
+  /** The installation's database. */
+  database?: DatabaseStore | undefined;
   limits?: CoordinatorOptions["limits"];
 }
 
@@ -94,7 +98,9 @@ export const startProcess = (options: ProcessOptions) => {
     random,
     ...(!options.hasStaleSequences && { watched: sequences }),
   });
-  const storeOf = (spec: Pick<ResourceSpec, "store">) => (spec.store === "Status" ? store : undefined);
+  const postgres =
+    options.database && withRecordedLimit(options.database, { client, issuer, log, watched: sequences });
+  const storeOf = (spec: Pick<ResourceSpec, "store">) => (spec.store === "Status" ? store : postgres);
   const shared = { leases: makeLeases(client), storeOf, boundaries, clock, random, log, metrics };
   const controller = makeController({
     ...shared,

@@ -1,6 +1,11 @@
 import { noToken, type Token } from "../../../src/core/token.ts";
 import { nextBlock } from "../../../src/token-store/block.ts";
-import { type ResourceKey, type SequenceStore, standbyCeiling } from "../../../src/token-store/port.ts";
+import {
+  type DatabaseStore,
+  type ResourceKey,
+  type SequenceStore,
+  standbyCeiling,
+} from "../../../src/token-store/port.ts";
 
 interface MemorySequence {
   base: Token;
@@ -51,3 +56,32 @@ export const makeMemoryStore = (issuer: string, rows: MemoryRows = new Map()): S
     return { state: "open", ...row };
   },
 });
+
+/** The contents of a central database, and the run of the server that has them. */
+export interface MemoryDatabase {
+  rows: MemoryRows;
+  server: string;
+}
+
+const unavailable = (error: unknown) => ({ state: "unavailable", message: String(error) }) as const;
+
+/** Replace the fields of `database` to restart or restore it. `call` carries each request and its response. */
+export const makeMemoryDatabaseStore = (
+  issuer: string,
+  database: MemoryDatabase,
+  call: <T>(serve: () => Promise<T>) => Promise<T> = (serve) => serve(),
+): DatabaseStore => {
+  const run = <T>(serve: (store: SequenceStore, server: string) => Promise<T>) =>
+    call(() => serve(makeMemoryStore(issuer, database.rows), database.server));
+  return {
+    reserve: (resource, count, atLeast) =>
+      run(async (store, server) => {
+        const block = await store.reserve(resource, count, atLeast);
+        return block.outcome === "reserved" ? { ...block, server } : block;
+      }).catch((error: unknown) => ({ outcome: "unavailable", message: String(error) }) as const),
+    read: (resource) => run((store) => store.read(resource)).catch(unavailable),
+    open: (resource, at) => run((store) => store.open(resource, at)).catch(unavailable),
+    seal: (resource) => run((store) => store.seal(resource)).catch(unavailable),
+    unseal: (resource, at) => run((store) => store.unseal(resource, at)).catch(unavailable),
+  };
+};

@@ -37,6 +37,8 @@ export const page = (whole: readonly string[], removed: readonly string[]): stri
 
 \`keys.pml\` (\`KEYS=1\`) models one key of a [keyed resource](../../concepts/protocol.md#keys), with the removal of its Lease and mark. It omits renewals and copied Leases, which keys share with the first model.
 
+\`sequence.pml\` (\`DATABASE\` above 0) models a [sequence in a database](../../concepts/protocol.md#sequences-in-a-database) that is restored while no Lease or boundary remembers a token. It shows that the sequence only increases, which the other two models assume.
+
 \`npm run model\` checks the model with Debian's \`spin\` and \`gcc\` and regenerates this page. It needs about three minutes and 2.5 GB of memory. The default test run uses smaller bounds.
 
 ## Verified scenarios
@@ -62,7 +64,7 @@ The model omits:
 - Waiting, lease durations, lock delay and all other timing.
 - \`ended\` and caller identities.
 - Detected restores and their safety jump, including renewals that reveal a restore.
-- Retiring and sealing sequences.
+- Changes of the token store, except one move out of a restored database.
 - \`OnFirstWrite\` and the \`Once\` mode.
 
 A late update with an unknown outcome is modeled as an update by a replica whose response is never read. A restored etcd continues with higher revisions, as after \`--bump-revision\`. The PostgreSQL guard's row lock and second comparison are tested on a real server instead.

@@ -28,6 +28,8 @@ export interface Bounds {
   CLOSE: number;
   /** Selects keys.pml, where DELETES also bounds removals of the mark and KEEP adds another key. */
   KEYS: number;
+  /** Restores of the database that stores the sequence. Selects sequence.pml, where SWITCHES changes the store. */
+  DATABASE: number;
 }
 
 const bounds = (some: Partial<Bounds>): Bounds => ({
@@ -45,6 +47,7 @@ const bounds = (some: Partial<Bounds>): Bounds => ({
   SWITCHES: 0,
   CLOSE: 0,
   KEYS: 0,
+  DATABASE: 0,
   ...some,
 });
 
@@ -63,6 +66,7 @@ const scenario = (name: string, some: Partial<Bounds>, less: Partial<Bounds>): S
 });
 
 const keyed = { KEYS: 1, BOUNDARY: 1, DELETES: 1 };
+const database = { DATABASE: 1, BLOCK: 1, ATTEMPTS: 0 };
 
 export const scenarios: readonly Scenario[] = [
   scenario("Lease deleted, no boundary", { KEEP: 1, LOSSES: 1, DELETES: 2 }, { DELETES: 1 }),
@@ -90,6 +94,8 @@ export const scenarios: readonly Scenario[] = [
     { ...keyed, REQUESTS: 2, CLOSE: 1, RESTORE: 1 },
     { REPLICAS: 1 },
   ),
+  scenario("sequence's database restored", { ...database, DATABASE: 2, LOSSES: 1 }, { DATABASE: 1 }),
+  scenario("sequence's database restored, store changed", { ...database, SWITCHES: 1 }, { REQUESTS: 2 }),
 ];
 
 export interface Removal {
@@ -153,4 +159,10 @@ export const removals: readonly Removal[] = [
   without("key_reopen_floor", { ...keyed, REQUESTS: 2, CLOSE: 1 }),
   without("key_reopen_remove", { ...keyed, REQUESTS: 2, CLOSE: 1 }),
   without("key_reopen_above", { ...keyed, REQUESTS: 2, REPLICAS: 1, CLOSE: 1, RESTORE: 1 }),
+  without("limit_first", { ...database, REPLICAS: 1, REQUESTS: 4 }),
+  without("limit_server", database),
+  without("limit_base", database),
+  without("limit_cas", database),
+  without("limit_unseal", { ...database, SWITCHES: 1 }),
+  without("limit_moved", { ...database, SWITCHES: 1 }),
 ];

@@ -8,9 +8,17 @@ import type { Bounds } from "./scenarios.ts";
 
 export const modelFile = join(import.meta.dirname, "../../../docs/development/model/fenceline.pml");
 const keysModelFile = join(modelFile, "../keys.pml");
+const sequenceModelFile = join(modelFile, "../sequence.pml");
 
 export const readModels = async (): Promise<string> =>
-  (await readFile(modelFile, "utf8")) + (await readFile(keysModelFile, "utf8"));
+  (
+    await Promise.all([modelFile, keysModelFile, sequenceModelFile].map((file) => readFile(file, "utf8")))
+  ).join("");
+
+const chooseModel = ({ KEYS, DATABASE }: Bounds): string => {
+  if (DATABASE > 0) return sequenceModelFile;
+  return KEYS === 1 ? keysModelFile : modelFile;
+};
 
 const run = promisify(execFile);
 const limits = { timeout: 300_000, maxBuffer: 16 * 1024 * 1024, killSignal: "SIGKILL" } as const;
@@ -56,7 +64,7 @@ export const check = async (
     const set = Object.entries({ ...bounds, REMOVED: removed ?? 0 }).map(
       ([name, value]) => `-D${name}=${value}`,
     );
-    await run("spin", ["-a", ...set, bounds.KEYS === 1 ? keysModelFile : modelFile], inside);
+    await run("spin", ["-a", ...set, chooseModel(bounds)], inside);
     const hunts = removed !== undefined;
     const flags = ["-DSAFETY", "-DCOLLAPSE", "-DVECTORSZ=2048", `-DMEMLIM=${memoryMegabytes}`];
     if (hunts && search === "shortest") flags.push("-DBFS");

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { isLong } from "../long.ts";
-import { simulateKeys } from "./simulate.ts";
+import { simulateKeys, simulateSequenceRestores } from "./simulate.ts";
 
 test("keys keep the invariants under faults, and leave nothing behind", {
   timeout: isLong ? 3_600_000 : 300_000,
@@ -14,4 +14,14 @@ test("keys keep the invariants under faults, and leave nothing behind", {
   }
   for (const name of ["granted", "takeovers", "deleted", "bound"] as const)
     expect(runs.reduce((sum, counts) => sum + counts[name], 0)).toBeGreaterThan(seeds);
+});
+
+test("no token repeats when the database of the sequence is restored", {
+  timeout: isLong ? 3_600_000 : 300_000,
+}, async () => {
+  for (let seed = 1; seed <= (isLong ? 500 : 8); seed += 1) {
+    const { violations, counts } = await simulateSequenceRestores(seed);
+    expect({ seed, violation: violations[0] }).toEqual({ seed, violation: undefined });
+    expect(counts.granted).toBeGreaterThan(4);
+  }
 });

@@ -12,6 +12,16 @@ const faultsEndMs = 60_000;
 /** Restoring etcd is not combined with restoring or changing the boundary: no record of the tokens would survive. */
 const modes = ["no boundary", "boundary changes", "boundary restores", "etcd restores"] as const;
 
+/** Each restores the database that stores the sequence. The name gives what else happens. */
+const sequenceModes = [
+  "sequence only",
+  "separate boundary",
+  "boundary in that database",
+  "store changes",
+] as const;
+
+type Mode = (typeof modes | typeof sequenceModes)[number];
+
 interface KeyRun {
   world: KeyWorld;
   dice: Dice;
@@ -58,8 +68,8 @@ const runAttempt = async (run: KeyRun, attempt: string) => {
   else if (dice.chance(0.5)) await coordinator().force(lock, "operator", "simulated");
 };
 
-const injectFault = ({ world, dice, checker }: KeyRun, mode: (typeof modes)[number]): void => {
-  const { time, replicas, databases, api } = world;
+const injectFault = ({ world, dice, checker }: KeyRun, mode: Mode): void => {
+  const { time, replicas, databases, central, api } = world;
   const later = (act: () => void) => void time.at(time.now() + dice.int(500, 6_000), act);
   const index = dice.pick(0, 1);
   const { actor, link } = replicas[index];
@@ -75,7 +85,27 @@ const injectFault = ({ world, dice, checker }: KeyRun, mode: (typeof modes)[numb
         ),
       ),
     );
+  /** Restores a volume snapshot, sometimes twice. It can be older than the sequence. */
+  const restoreSequence = () => {
+    const backup = structuredClone({ rows: central.rows, marks: databases.a });
+    // If the row disappears in the middle of a store change, an operator has to set a floor.
+    if (dice.chance(0.1) && mode !== "store changes") backup.rows.clear();
+    const restore = () => {
+      const { rows, marks } = structuredClone(backup);
+      const server = `started at ${time.now()}`;
+      Object.assign(central, { rows, server });
+      if (mode === "boundary in that database") Object.assign(databases.a, marks, { closing: server });
+    };
+    for (let times = dice.pick(1, 1, 2); times > 0; times -= 1) later(restore);
+  };
   const disrupt = {
+    "sequence only": restoreSequence,
+    "separate boundary": restoreSequence,
+    "boundary in that database": restoreSequence,
+    "store changes"() {
+      restoreSequence();
+      later(() => void world.patch({ tokens: { store: dice.pick("Status", "PostgreSQL") } }));
+    },
     "no boundary": () => void world.admin.remove(leaseKind, leaseRef(accounts), {}),
     "boundary changes"() {
       const { inUse } = databases[dice.pick("a", "b")];
@@ -148,13 +178,15 @@ const checkRecovery = async (run: KeyRun): Promise<void> => {
     checker.report("leak", `${leases} Leases, ${marks} marks and ${cached} cache entries remain`);
 };
 
-export const simulateKeys = async (seed: number) => {
+const simulate = async (seed: number, mode: Mode) => {
   const dice = makeDice(seed);
-  const mode = modes[seed % modes.length] ?? modes[0];
-  const checker = makeKeyChecker(() => world, mode !== "no boundary");
+  const hasBoundary = !["no boundary", "sequence only", "store changes"].includes(mode);
+  const hasCentral = sequenceModes.some((each) => each === mode);
+  const checker = makeKeyChecker(() => world, hasBoundary);
   const world: KeyWorld = await makeKeyWorld({
     seed,
     twoLeaders: dice.chance(0.3),
+    hasCentral,
     onCommit: (commit) => checker.committed(commit),
     onBoundaryCall: checker.checkMarks,
   });
@@ -162,8 +194,8 @@ export const simulateKeys = async (seed: number) => {
   await world.create({
     keys: { maxLive: dice.pick(2, 3, 100), idleSeconds: 1 },
     lease: { durationSeconds: 3 },
-    tokens: { reserve: dice.pick(1, 2, 64) },
-    ...(mode !== "no boundary" && { boundary: boundaryIn("a") }),
+    tokens: { reserve: dice.pick(1, 2, 64), store: hasCentral ? "PostgreSQL" : "Status" },
+    ...(hasBoundary && { boundary: boundaryIn("a") }),
   });
   const { time } = world;
   for (let at = 1_000; at < faultsEndMs; at += dice.pick(1, 5, 200, 400, 1_500))
@@ -175,3 +207,8 @@ export const simulateKeys = async (seed: number) => {
   for (const { coordinator } of Object.values(world.replicas)) coordinator.drain();
   return { violations: checker.violations, counts: checker.counts };
 };
+
+export const simulateKeys = (seed: number) => simulate(seed, modes[seed % modes.length] ?? modes[0]);
+
+export const simulateSequenceRestores = (seed: number) =>
+  simulate(seed, sequenceModes[seed % sequenceModes.length] ?? sequenceModes[0]);

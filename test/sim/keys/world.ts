@@ -13,12 +13,15 @@ import { makeKubeClient } from "../../../src/kube/client.ts";
 import { fencedResourceKind, namespaceKind } from "../../../src/kube/kinds.ts";
 import { makeLeases } from "../../../src/kube/leases.ts";
 import { startProcess } from "../../harness/in-memory/controller-process.ts";
+import { type MemoryDatabase, makeMemoryDatabaseStore } from "../../harness/in-memory/sequence-store.ts";
 import { makeFakeRandom } from "../../support/clock.ts";
 import { makeNetwork } from "../network.ts";
 import { type Actor, makeActor, makeTrueTime, trueClock } from "../time.ts";
 import { makeSimTransport, withActorTimeout } from "../transports.ts";
 
 export const accounts = { namespace: "shop", name: "accounts" };
+
+const issuer = "this-cluster";
 
 export const boundaryIn = (database: "a" | "b") => ({
   type: "PostgreSQL",
@@ -39,6 +42,8 @@ interface KeyWorldOptions {
   seed?: number;
   /** Lets both replicas reconcile, as after a slow change of leader. */
   twoLeaders?: boolean;
+  /** Gives the installation a database for token sequences. */
+  hasCentral?: boolean;
   onCommit?: (commit: Commit) => void;
   onBoundaryCall?: () => void;
 }
@@ -50,6 +55,7 @@ const unknown = (error: unknown) => ({ outcome: "unknown", message: String(error
 export const makeKeyWorld = async ({
   seed = 1,
   twoLeaders,
+  hasCentral,
   onCommit = () => {},
   onBoundaryCall,
 }: KeyWorldOptions = {}) => {
@@ -58,19 +64,24 @@ export const makeKeyWorld = async ({
   const api = makeMemApi({ clock: trueClock(time), random: makeFakeRandom(seed + 1), onCommit });
   const admin = makeKubeClient(api.transport({ name: "admin" }));
   const databases = { a: makeDatabase(), b: makeDatabase() };
+  const central: MemoryDatabase = { rows: new Map(), server: "first" };
   const databaseLink = network.link();
   /** The database that each binding in the resource's Lease stands for. */
   const bindings = new Map<string, KeyDatabase>();
   const events: string[] = [];
   let processes = 0;
 
-  const connect = (actor: Actor, database: KeyDatabase): Boundary => {
-    const marks = makeKeyMarks(database);
-    const call = async <T>(serve: () => Promise<T>): Promise<T> => {
+  const callFrom =
+    (actor: Actor) =>
+    async <T>(serve: () => Promise<T>): Promise<T> => {
       await actor.gate();
       const sent = network.carry([databaseLink], undefined, () => serve().finally(onBoundaryCall));
       return withActorTimeout(actor, 5_000, undefined, sent, (why) => new Error(why));
     };
+
+  const connect = (actor: Actor, database: KeyDatabase): Boundary => {
+    const marks = makeKeyMarks(database);
+    const call = callFrom(actor);
     return {
       advance: async (_, holder) => (holder === noHolder ? { outcome: "ok" } : unkeyed()),
       reopen: unkeyed,
@@ -112,7 +123,8 @@ export const makeKeyWorld = async ({
       transport: makeSimTransport({ time, network, actor }, api.transport({ name }), () => [link]),
       clock: actor.clock,
       random: makeFakeRandom(seed * 100 + processes),
-      issuer: "this-cluster",
+      issuer,
+      database: hasCentral ? makeMemoryDatabaseStore(issuer, central, callFrom(actor)) : undefined,
       boundaries: {
         async find(resource, uid) {
           const access = await boundaries.find(resource, uid);
@@ -143,6 +155,7 @@ export const makeKeyWorld = async ({
     admin,
     leases: makeLeases(admin),
     databases,
+    central,
     databaseLink,
     bindings,
     events,

@@ -15,6 +15,8 @@ const simulation = async () => {
       return (await import("../tasks.ts")).simulateTasks;
     case "key":
       return (await import("../keys/simulate.ts")).simulateKeys;
+    case "sequence":
+      return (await import("../keys/simulate.ts")).simulateSequenceRestores;
     default: {
       const { simulate } = await import("../simulate.ts");
       return (seed: number) => simulate({ seed });

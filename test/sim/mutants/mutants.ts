@@ -4,6 +4,7 @@
  * dedicated process, so production code needs no test switches.
  */
 import { keyMutants } from "./key-mutants.ts";
+import { sequenceMutants } from "./sequence-mutants.ts";
 
 interface Edit {
   file: string;
@@ -14,8 +15,8 @@ interface Edit {
 
 export interface Mutant {
   name: string;
-  /** `liveness`, `effect`, `task` and `key` mutants run in their own simulations. */
-  kind: "rule" | "slip" | "liveness" | "effect" | "task" | "key";
+  /** All but `rule` and `slip` mutants run in their own simulations. */
+  kind: "rule" | "slip" | "liveness" | "effect" | "task" | "key" | "sequence";
   /** Description of the removed rule or the defect. */
   description: string;
   edits: Edit[];
@@ -760,4 +761,5 @@ export const mutants: readonly Mutant[] = [
     edit("src/controller/task/end.ts", "if (hasLostLease(pod))", "if (false)"),
   ),
   ...keyMutants,
+  ...sequenceMutants,
 ];

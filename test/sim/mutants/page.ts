@@ -81,6 +81,14 @@ These mutants remove rules of [keyed resources](../concepts/protocol.md#keys) an
 | --- | --- | --- | --- | --- |
 ${table("key", kills)}
 
+## Sequences in a database
+
+These mutants remove rules of [sequences in a database](../concepts/protocol.md#sequences-in-a-database), and run in the same simulation with restores of that database. The other rules need interleavings that it does not produce, so the model and unit tests cover them.
+
+| rule | requirement | seed | breaks | violation |
+| --- | --- | --- | --- | --- |
+${table("sequence", kills)}
+
 ## External side effects
 
 These mutants remove rules of [the ledger](../guides/side-effects.md) and run in a separate simulation, which checks for:
