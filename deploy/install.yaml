@@ -548,6 +548,12 @@ spec:
                           required:
                             - name
                           description: "Secret with the workers' credentials, under the same keys. The probe uses it to check that workers cannot bypass the boundary. Default: none; the guarantee is then Advisory."
+                        keepPublications:
+                          description: "Number of earlier publications that a prune keeps and a holder can publish again: 0 to 50, default 3."
+                          type: integer
+                          minimum: 0
+                          maximum: 50
+                          format: int32
                       required:
                         - endpoint
                         - bucket

@@ -51,6 +51,8 @@ export const problems = {
   },
   checkpoint_out_of_order: { status: 409, title: "A later checkpoint is already stored." },
   version_conflict: { status: 409, title: "Another version was published first." },
+  unknown_version: { status: 404, title: "No such publication is kept." },
+  head_mismatch: { status: 409, title: "The head object does not match the contents of the bucket." },
   redirect_blocked: { status: 502, title: "The provider's response leads outside the upstream." },
   upstream_unavailable: { status: 503, title: "The service behind the gateway is unavailable." },
 } as const satisfies Record<string, { status: number; title: string }>;

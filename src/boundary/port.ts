@@ -53,11 +53,19 @@ export interface RoleScope {
  *
  * - `proven`: it rejected a stale token and a missing token, and has no known bypass.
  * - `open`: `message` describes a bypass and how to close it. The spec requests an `intended` one, so it is not repaired.
+ *   `consequence` is set if the fault is not that a stale write may get through.
  *   `cause` is the bypass alone, for events, if the remedy is long.
  */
 export type Verification =
   | { outcome: "proven" /** Set if weaker than `Fenced`. */; guarantee?: "Idempotent"; scope?: RoleScope }
-  | { outcome: "open"; message: string; cause?: string; intended?: true; scope?: RoleScope }
+  | {
+      outcome: "open";
+      message: string;
+      cause?: string;
+      consequence?: string;
+      intended?: true;
+      scope?: RoleScope;
+    }
   | { outcome: "unknown"; message: string };
 
 export type InstallResult = { outcome: "ok" } | { outcome: "failed"; message: string };

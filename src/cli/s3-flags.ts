@@ -8,6 +8,8 @@ export interface S3Flags extends CoordinatorFlags, MergeOptions, Omit<S3Settings
   resource?: string;
   token?: string;
   upload?: string;
+  fromVersion?: string;
+  trustSize?: boolean;
   dryRun?: boolean;
   quiet?: boolean;
   output?: "json";
@@ -43,7 +45,10 @@ export const addS3 = (
   const s3 = program
     .command("s3")
     .description("publish and fetch the files of a resource with an S3 boundary");
-  const declare = (name: "publish" | "upload-url" | "fetch" | "prune", ...groups: (typeof grantOptions)[]) =>
+  const declare = (
+    name: "publish" | "upload-url" | "fetch" | "list" | "prune" | "repair",
+    ...groups: (typeof grantOptions)[]
+  ) =>
     [...groups, coordinatorOptions]
       .reduce((command, add) => add(command), s3.command(name))
       .action(async function run() {
@@ -54,6 +59,7 @@ export const addS3 = (
     .description("upload a directory and publish it atomically; exits 5 if the token is stale")
     .argument("[directory]")
     .option("--upload <name>", "instead of a directory, publish the objects under upload-url <name>")
+    .option("--from-version <number>", "instead of a directory, publish a version from s3 list again")
     .option("--merge", "keep the published files that are not replaced")
     .option(
       "--remove <path>",
@@ -67,8 +73,16 @@ export const addS3 = (
     .description("download the published files, then atomically point <directory>/current at them")
     .argument("<source>", "ns/name, or s3://bucket/prefix, which needs no cluster")
     .argument("<directory>");
+  declare("list", outputOptions)
+    .description("list the current publication and the earlier ones that are kept")
+    .argument("<ns/name>");
+  declare("repair", storeOptions, outputOptions)
+    .description("make the head match a copied or restored bucket; needs Fenceline's access key")
+    .argument("<location>", "ns/name, or s3://bucket/prefix, which needs no cluster")
+    .option("--dry-run", "verify the files without writing")
+    .option("--trust-size", "accept a file of the published size if its content cannot be verified");
   declare("prune", outputOptions)
-    .description("delete the uploads of previous holders that the current version does not use")
+    .description("delete the files that previous holders published and no kept publication uses")
     .argument("<ns/name>")
     .option("--dry-run", "count without deleting");
 };

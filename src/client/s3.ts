@@ -4,10 +4,12 @@ import { systemClock as clock, systemRandom as random } from "../runtime/clock.t
 import { findDev } from "../runtime/dev-server.ts";
 import { makeHttpClient } from "../runtime/http/client.ts";
 import { findS3Relay } from "../runtime/s3-relay-url.ts";
-import { commitUpload, locate, pruneAll, type S3CallDeps } from "../s3/coordinator.ts";
+import { commitUpload, listKept, locate, pruneAll, type S3CallDeps } from "../s3/coordinator.ts";
 import { uploadPrefix } from "../s3/head.ts";
 import { buildRequest, fetchFrom, parseS3Url, uploadAndPublish } from "../s3/operations.ts";
 import {
+  type FetchResult,
+  type ListedPublication,
   type MergeOptions,
   type PruneTotals,
   type Publication,
@@ -20,6 +22,8 @@ import type { ConnectOptions } from "./holding.ts";
 import { StaleToken } from "./refusal.ts";
 
 export type {
+  FetchResult,
+  ListedPublication,
   MergeOptions,
   PruneTotals,
   Publication,
@@ -126,6 +130,30 @@ export const publishUpload = (
   );
 
 /**
+ * Lists the current publication and those that {@link publishVersion} accepts, newest first. It needs no lease.
+ *
+ * @throws {@link PublicationError} if the coordinator or the store fails.
+ */
+export const listPublications = (
+  resource: string,
+  options: S3CallOptions = {},
+): Promise<ListedPublication[]> => withCoordinator(resource, options, listKept);
+
+/**
+ * Publishes the files of a kept version again, as a new version. Nothing is copied.
+ *
+ * @throws The errors of {@link publishDirectory}. The code is `unknown_version` if the version is not kept.
+ */
+export const publishVersion = (
+  holding: Fence,
+  version: number,
+  options: S3CallOptions = {},
+): Promise<Publication> =>
+  withCoordinator(holding.resource, options, (deps) =>
+    commitUpload(deps, buildRequest(holding.token, random.uuid(), { fromVersion: version })),
+  );
+
+/**
  * Downloads the current version, and then atomically points the symbolic link `<directory>/current` at it.
  *
  * @param source - `namespace/name`, or `s3://bucket/prefix`, which needs no coordinator.
@@ -135,7 +163,7 @@ export const fetchPublished = async (
   source: string,
   directory: string,
   options: S3TransferOptions = {},
-): Promise<Publication> => {
+): Promise<FetchResult> => {
   const location = source.includes("://")
     ? parseS3Url(source)
     : await withCoordinator(source, options, locate);
@@ -143,9 +171,10 @@ export const fetchPublished = async (
 };
 
 /**
- * Deletes the uploads of previous holders that the current version does not use. It needs no lease.
+ * Deletes the files that previous holders published and that no kept publication uses. It needs no lease.
  *
- * @throws {@link PublicationError} if a batch fails. Pruning again is safe.
+ * @throws {@link PublicationError} if a batch fails. Pruning again is safe. With the code `head_mismatch`, the
+ * bucket needs `fenceline s3 repair`.
  */
 export const pruneUploads = (
   resource: string,

@@ -11,8 +11,8 @@ import { makeLeaseCache } from "./lease-cache.ts";
 import { addS3Routes } from "./s3-http.ts";
 
 test.each([
-  ["acquire", ["s3", "publish", "prune"]],
-  ["get", ["s3"]],
+  ["acquire", ["s3", "publications", "publish", "prune"]],
+  ["get", ["s3", "publications"]],
   ["force", ["prune"]],
   ["reconcile", []],
 ])("the verb %s gives access to the S3 routes %j", async (granted, routes: string[]) => {
@@ -34,9 +34,12 @@ test.each([
     authenticate: async () => ({ identity: "pod:1", user, pod: undefined }),
     authorize: async (_who, verb) => (verb === granted ? undefined : problem("forbidden", "denied")),
   });
-  for (const route of ["s3", "publish", "prune"]) {
+  for (const route of ["s3", "publications", "publish", "prune"]) {
     const url = `${paths.resource("shop", "missing")}/${route}`;
-    const { body } = await app.inject({ method: route === "s3" ? "GET" : "POST", url });
+    const { body } = await app.inject({
+      method: ["s3", "publications"].includes(route) ? "GET" : "POST",
+      url,
+    });
     expect(body).toContain(routes.includes(route) ? "no FencedResource" : "denied");
   }
 });

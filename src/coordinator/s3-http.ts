@@ -65,8 +65,10 @@ export const addS3Routes = (app: HttpsApp, deps: CoordinatorDeps, auth: Auth): v
         deps.log.info({ ...fields, code: result.code }, "object store request failed");
         throw new ProblemError(result);
       }
-      if (request.method === "POST")
-        deps.log.info({ ...fields, ...result }, "object store request completed");
+      if (request.method === "POST") {
+        const flat = Object.entries(result).filter(([, value]) => typeof value !== "object");
+        deps.log.info({ ...fields, ...Object.fromEntries(flat) }, "object store request completed");
+      }
       return result;
     };
 
@@ -74,6 +76,10 @@ export const addS3Routes = (app: HttpsApp, deps: CoordinatorDeps, auth: Auth): v
   app.get(
     `${path}/s3`,
     route((boundary) => boundary.locate(), "get"),
+  );
+  app.get(
+    `${path}/publications`,
+    route((boundary) => boundary.list(), "get"),
   );
   app.post(
     `${path}/publish`,

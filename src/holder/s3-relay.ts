@@ -15,7 +15,7 @@ export const s3RequestMs = 70_000;
 /** The coordinator accepts no larger body. */
 const maxBodyLength = 32_768;
 
-const routes = new Set(["GET s3", "POST publish", "POST prune"]);
+const routes = new Set(["GET s3", "GET publications", "POST publish", "POST prune"]);
 
 const failure = (code: ProblemCode, detail: string, retryAfterMs?: number) => ({
   status: problems[code].status,

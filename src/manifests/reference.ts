@@ -198,6 +198,12 @@ const calls: Call[] = [
     answer: s3.s3Response,
   },
   {
+    title: "List publications",
+    line: `GET ${base}/publications`,
+    needs: "the verb `acquire` or `get`",
+    answer: s3.publicationsResponse,
+  },
+  {
     title: "Publish an upload",
     line: `POST ${base}/publish`,
     needs: "the verb `acquire`",

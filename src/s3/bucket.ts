@@ -11,7 +11,7 @@ import type { S3Settings } from "./types.ts";
 export interface BucketOptions extends S3Settings {
   bucket: string;
   prefix: string;
-  /** Must be 1 for conditional writes: a retry would report 412 for its own successful first try (S5). */
+  /** 1 in the controller: the retry of a conditional write reports 412 for its own successful first try (S5). */
   maxAttempts: number;
   agent?: Agent;
 }
@@ -30,6 +30,9 @@ export class BucketError extends Error {
     this.code = isResponse ? cause.name : "";
   }
 }
+
+/** Whether a read failed for lack of the version. Amazon S3 returns 400 for the version ID of another store. */
+export const isMissingVersion = ({ status }: BucketError): boolean => status === 404 || status === 400;
 
 export interface VersionRef {
   key: string;
@@ -57,6 +60,8 @@ interface SlowBody {
 const idleTimeoutMs = 60_000;
 const maxParts = 10_000;
 const minPartBytes = 8 * 2 ** 20;
+
+export const partBytesFor = (size: number): number => Math.max(minPartBytes, Math.ceil(size / maxParts));
 
 const toVersion = (prefix: string, item: s3.ObjectVersion, isDeleteMarker: boolean): StoredVersion => ({
   key: (item.Key ?? "").slice(prefix.length + 1),
@@ -171,7 +176,7 @@ export const openBucket = (options: BucketOptions) => {
       onBytes: (bytes: number) => void,
       signal: AbortSignal,
     ) {
-      const partSize = Math.max(minPartBytes, Math.ceil(size / maxParts));
+      const partSize = partBytesFor(size);
       const upload = new Upload({ client, params: { ...at(key), Body: body }, partSize, queueSize: 2 });
       let reported = 0;
       upload.on("httpUploadProgress", ({ loaded = reported }) => {
@@ -182,19 +187,21 @@ export const openBucket = (options: BucketOptions) => {
       await attempt("upload", key, upload.done());
     },
 
-    /** Yields the keys of the current objects under `under`. */
-    async *listKeys(under: string, abortSignal: AbortSignal) {
+    /** Yields the keys of the current objects under `under`, starting after the key `after`. */
+    async *listKeys(under: string, abortSignal: AbortSignal, after?: string) {
+      const range = { Bucket, Prefix: absolute(under), StartAfter: after && absolute(after) };
       let ContinuationToken: string | undefined;
       do {
-        const command = new s3.ListObjectsV2Command({ Bucket, Prefix: absolute(under), ContinuationToken });
+        const command = new s3.ListObjectsV2Command({ ...range, ContinuationToken });
         const page = await attempt("list", under, client.send(command, { abortSignal }));
         for (const { Key = "" } of page.Contents ?? []) yield Key.slice(prefix.length + 1);
         ContinuationToken = page.IsTruncated === true ? page.NextContinuationToken : undefined;
       } while (ContinuationToken !== undefined);
     },
 
-    async latestVersion(key: string, abortSignal: AbortSignal): Promise<StoredVersion> {
-      const command = new s3.HeadObjectCommand(at(key));
+    /** Describes a version, or the latest one. */
+    async stat({ key, versionId }: VersionRef, abortSignal: AbortSignal): Promise<StoredVersion> {
+      const command = new s3.HeadObjectCommand({ ...at(key), VersionId: versionId });
       const { VersionId, ETag, ContentLength } = await attempt(
         "read",
         key,
@@ -202,7 +209,7 @@ export const openBucket = (options: BucketOptions) => {
       );
       return toVersion(
         prefix,
-        { Key: absolute(key), VersionId, ETag, Size: ContentLength, IsLatest: true },
+        { Key: absolute(key), VersionId, ETag, Size: ContentLength, IsLatest: versionId === undefined },
         false,
       );
     },
@@ -239,18 +246,13 @@ export const openBucket = (options: BucketOptions) => {
       };
     },
 
-    /** Lists up to 1,000 multipart uploads that were neither completed nor aborted. */
+    /** Lists the keys of up to 1,000 multipart uploads that were neither completed nor aborted. */
     async listIncomplete(under: string, abortSignal: AbortSignal) {
       const command = new s3.ListMultipartUploadsCommand({ Bucket, Prefix: absolute(under) });
       const { Uploads = [] } = await attempt("list uploads in", under, client.send(command, { abortSignal }));
-      return Uploads.flatMap(({ Key = "", UploadId: uploadId = "" }) =>
-        Key.startsWith(absolute(under)) ? [{ key: Key.slice(prefix.length + 1), uploadId }] : [],
+      return Uploads.flatMap(({ Key = "" }) =>
+        Key.startsWith(absolute(under)) ? [Key.slice(prefix.length + 1)] : [],
       );
-    },
-
-    async abortIncomplete({ key, uploadId }: { key: string; uploadId: string }, abortSignal: AbortSignal) {
-      const command = new s3.AbortMultipartUploadCommand({ ...at(key), UploadId: uploadId });
-      await attempt("abort the upload of", key, client.send(command, { abortSignal }));
     },
   };
 };

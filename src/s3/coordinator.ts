@@ -1,13 +1,19 @@
 /** Calls the coordinator's S3 routes, directly or through the relay of the agent or `exec`. */
 import type { z } from "zod";
-import { pruneResponse, type PublishRequest, publishResponse, s3Response } from "../api/s3-http.ts";
+import {
+  pruneResponse,
+  publicationsResponse,
+  type PublishRequest,
+  publishResponse,
+  s3Response,
+} from "../api/s3-http.ts";
 import { messageOf } from "../core/message.ts";
 import { call, pathOf } from "../holder/client.ts";
 import { s3RequestMs } from "../holder/s3-relay.ts";
 import { type FailedReply, retryTransient } from "../holder/task-client.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { type HttpClient, NoAnswer } from "../runtime/http/client.ts";
-import { type PruneTotals, type Publication, PublicationError } from "./types.ts";
+import { type ListedPublication, type PruneTotals, type Publication, PublicationError } from "./types.ts";
 
 export interface S3CallDeps {
   /** A connection to the coordinator, or the URL of a relay for this resource. */
@@ -79,8 +85,22 @@ export const locate = async (deps: S3CallDeps) => {
   );
 };
 
+export const listKept = async (deps: S3CallDeps): Promise<ListedPublication[]> => {
+  await locate(deps);
+  const { reply } = await send(deps, "/publications", publicationsResponse);
+  deps.signal?.throwIfAborted();
+  if (reply.kind !== "ok") throw toError(`list the publications of ${deps.resource}`, reply);
+  return reply.value.publications;
+};
+
 /** The coordinator returns these only after searching the head for the commit, so they also cover earlier tries. */
-const conclusiveCodes = ["stale_fencing_token", "token_never_issued", "version_conflict"];
+const conclusiveCodes = [
+  "stale_fencing_token",
+  "token_never_issued",
+  "version_conflict",
+  "unknown_version",
+  "head_mismatch",
+];
 
 /** Publishes an upload. The base version keeps a delayed copy of the request from undoing a later publication. */
 export const commitUpload = async (deps: S3CallDeps, request: PublishRequest): Promise<Publication> => {
@@ -111,18 +131,19 @@ export const pruneAll = async (
   await locate(deps);
   let totals = { objects: 0, bytes: 0 };
   let cursor: string | undefined;
-  let objectsBeforePass = 0;
   for (;;) {
-    const { reply } = await send(deps, "/prune", pruneResponse, { dryRun, cursor });
+    const { reply } = await send(deps, "/prune", pruneResponse, { dryRun, cursor, provenOnly: true });
     deps.signal?.throwIfAborted();
+    if (reply.kind === "refused" && reply.problem.detail.startsWith("unknown field provenOnly:"))
+      throw new PublicationError(
+        "not_ready",
+        `cannot prune ${deps.resource}: a coordinator runs version 0.1.0, which can delete needed data: upgrade every replica`,
+      );
     if (reply.kind !== "ok") throw toError(`prune ${deps.resource}`, reply);
-    totals = { objects: totals.objects + reply.value.objects, bytes: totals.bytes + reply.value.bytes };
+    const { objects, bytes, kept } = reply.value;
+    totals = { objects: totals.objects + objects, bytes: totals.bytes + bytes };
     onProgress?.(totals);
-    if (reply.value.cursor === undefined) {
-      // A listing with several pages may have skipped keys, so such a pass is repeated until it deletes nothing.
-      if (cursor === undefined || dryRun || totals.objects === objectsBeforePass) return totals;
-      objectsBeforePass = totals.objects;
-    }
     ({ cursor } = reply.value);
+    if (cursor === undefined) return { ...totals, ...(kept && { kept }) };
   }
 };

@@ -25,15 +25,30 @@ export const maxHeadBytes = maxManifestBytes + 2 ** 20;
 const tokenText = z.string().refine((text) => parseToken(text) !== undefined, "not a token");
 const count = z.int().min(0);
 
-const manifestEntry = z.object({
+export const manifestEntry = z.object({
   path: z.string(),
   key: z.string().startsWith(dataPrefix),
   versionId: z.string(),
   etag: z.string(),
   size: count,
+  /** Set if the holder provably uploaded this version. Only such a version is ever pruned (S7). */
+  owned: z.literal(true).optional(),
 });
 export type ManifestEntry = z.infer<typeof manifestEntry>;
 
+/** One publication. The token and upload are its ID. */
+export const commitSchema = z.object({
+  token: tokenText,
+  upload: uploadName,
+  digest: z.string(),
+  version: count,
+  files: count,
+  bytes: count,
+  time: z.string().optional(),
+});
+export type Commit = z.infer<typeof commitSchema>;
+
+/** Version 0.1.0 drops the optional fields, here and above, whenever it writes the head. Losing one must be safe. */
 const headSchema = z.object({
   format: z.literal(1, "unsupported format: upgrade Fenceline"),
   resource: z.string(),
@@ -46,18 +61,15 @@ const headSchema = z.object({
   /** With `nonce`, gives every write a new body and therefore a new ETag (S2). */
   revision: count,
   nonce: z.string(),
-  /** The latest publications, oldest first. The token and upload are the commit ID. */
-  commits: z.array(
-    z.object({
-      token: tokenText,
-      upload: uploadName,
-      digest: z.string(),
-      version: count,
-      files: count,
-      bytes: count,
-    }),
-  ),
+  /** The latest publications, oldest first. */
+  commits: z.array(commitSchema),
   files: z.array(manifestEntry),
+  /** The last token whose directory under `data/` was empty when it was granted. */
+  emptyAtGrant: tokenText.optional(),
+  /** A prune may be deleting the publications below this version, so they cannot be published again. */
+  keptFrom: count.optional(),
+  /** The version that the head had been rolled back to when a publication replaced it. A repair clears it. */
+  rolledBackTo: count.optional(),
 });
 export type HeadObject = z.infer<typeof headSchema>;
 
@@ -65,6 +77,20 @@ export const markOf = (head: HeadObject): Token => BigInt(head.mark) as Token;
 export const versionOf = (head: HeadObject): number => head.commits.at(-1)?.version ?? 0;
 export const totalSize = (files: readonly { size: number }[]): number =>
   files.reduce((sum, { size }) => sum + size, 0);
+
+const maxCommits = 64;
+
+export const appendCommit = (head: HeadObject, commit: Commit, files: ManifestEntry[]): HeadObject => ({
+  ...head,
+  commits: [...head.commits, commit].slice(-maxCommits),
+  files,
+});
+
+/** Some stores quote an ETag in one response and not in another. */
+export const bareEtag = (etag: string): string => etag.replaceAll('"', "");
+
+export const hasSameContent = (a: { etag: string; size: number }, b: { etag: string; size: number }) =>
+  a.size === b.size && bareEtag(a.etag) === bareEtag(b.etag);
 
 /** @throws PublicationError if `text`, read from `url`, is not a head of a supported format. */
 export const parseHead = (text: string, url: string): HeadObject => {

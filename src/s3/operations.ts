@@ -8,6 +8,7 @@ import { commitUpload, locate, type S3CallDeps } from "./coordinator.ts";
 import { fetchInto } from "./fetch.ts";
 import { uploadPrefix } from "./head.ts";
 import {
+  type FetchResult,
   type MergeOptions,
   type Publication,
   PublicationError,
@@ -30,14 +31,15 @@ export const parseS3Url = (url: string): BucketLocation => {
 export const buildRequest = (
   token: unknown,
   upload: string,
-  { merge, remove }: MergeOptions,
+  { merge, remove, fromVersion }: MergeOptions & { fromVersion?: number | undefined },
 ): PublishRequest => {
-  const parsed = parse(publishRequest, { token: String(token), upload, merge, remove });
+  const parsed = parse(publishRequest, { token: String(token), upload, merge, remove, fromVersion });
   if (parsed.ok) return parsed.value;
   throw new PublicationError("invalid_request", `cannot publish: ${parsed.refusal.message}`);
 };
 
-const withBucket = async <T>(
+/** @throws PublicationError, or the reason of the signal. */
+export const withBucket = async <T>(
   location: BucketLocation,
   { s3 = {}, signal }: BucketTransfer,
   transfer: (bucket: Bucket) => Promise<T>,
@@ -76,7 +78,8 @@ export const uploadAndPublish = async (
   directory: string,
   options: BucketTransfer & MergeOptions,
 ): Promise<Publication> => {
-  const request = buildRequest(token, deps.random.uuid(), options);
+  const { merge, remove } = options;
+  const request = buildRequest(token, deps.random.uuid(), { merge, remove });
   const files = await listLocalFiles(directory);
   if (files.length === 0 && !request.remove?.length)
     throw new PublicationError("invalid_request", `cannot publish ${directory}: it contains no files`);
@@ -92,5 +95,5 @@ export const fetchFrom = (
   directory: string,
   random: Random,
   options: BucketTransfer,
-): Promise<Publication> =>
+): Promise<FetchResult> =>
   withBucket(location, options, (bucket) => fetchInto(bucket, directory, random, options));

@@ -2,13 +2,12 @@
 import { totalSize } from "./head.ts";
 import type { TransferOptions } from "./types.ts";
 
-const maxConcurrent = 4;
-
 /** Processes a few items at a time. The first failure aborts the rest, and is thrown once none is running. */
 export const forEachConcurrently = async <T>(
   items: readonly T[],
   outer: AbortSignal | undefined,
   run: (item: T, signal: AbortSignal) => Promise<unknown>,
+  maxConcurrent = 4,
 ): Promise<void> => {
   const failed = new AbortController();
   const sources = outer === undefined ? [failed.signal] : [outer, failed.signal];

@@ -46,10 +46,27 @@ export interface S3Settings {
   credentials?: S3Credentials | (() => Promise<S3Credentials>) | undefined;
 }
 
+/** The current publication, or one that is kept. */
+export interface ListedPublication extends Publication {
+  /** The fencing token under which it was published. */
+  token: string;
+  /** In RFC 3339 format. Absent if version 0.1.0 wrote or rewrote its entry in the head. */
+  time?: string | undefined;
+  current: boolean;
+}
+
+/** The result of a fetch. */
+export interface FetchResult extends Publication {
+  /** Directories of earlier fetches that remain, because they contain files that no fetch provably wrote. */
+  kept?: string[];
+}
+
 /** What a prune removed. */
 export interface PruneTotals {
   objects: number;
   bytes: number;
+  /** Unused objects that remain, because Fenceline cannot prove that it published and replaced them. */
+  kept?: { objects: number; bytes: number; example?: string | undefined } | undefined;
 }
 
 /** Publishing, fetching or pruning failed. Only after `outcome_unknown` may the published version have changed. */

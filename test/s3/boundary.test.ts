@@ -13,7 +13,6 @@ import {
   servers,
   startProxy,
   token,
-  worker,
 } from "./support.ts";
 
 const ok = { outcome: "ok" };
@@ -150,7 +149,7 @@ describe("the head", () => {
   });
 
   test("ignores a late reopen and keeps the data after all its versions were lost", async () => {
-    const { boundary, spec, at, upload } = await openBoundary();
+    const { boundary, spec, at, upload, versions } = await openBoundary();
     await boundary.publish(await upload(one, { a: "a" }));
     const { Versions = [] } = await admin.listObjectVersions({ Bucket: bucket, Prefix: at("head.json").Key });
     for (const { VersionId } of Versions) await admin.deleteObject({ ...at("head.json"), VersionId });
@@ -159,7 +158,8 @@ describe("the head", () => {
     expect(await boundary.reopen(one, "pod:a/1", unissued)).toMatchObject({ outcome: "unknown" });
     await leader.marks();
     expect(await leader.reopen(two, "pod:b/1", unissued)).toEqual(ok);
-    expect(await leader.prune({})).toEqual({ objects: 0, bytes: 0 });
+    expect(await leader.prune({})).toMatchObject({ code: "head_mismatch" });
+    expect(await versions()).toContainEqual(expect.stringMatching(/^data\/1\/.*\/a$/));
   });
 });
 
@@ -173,7 +173,7 @@ describe("publishing", () => {
     await upload(one, { a: "late", c: "late" }, "out");
     await admin.deleteObject(at("data/1/out/b"));
     expect(await read()).toEqual({ a: "a", b: "b" });
-    expect(await boundary.prune({})).toMatchObject({ objects: 6 });
+    expect(await boundary.prune({})).toMatchObject({ objects: 0, kept: { objects: 2 } });
     expect(await read()).toEqual({ a: "a", b: "b" });
   });
 
@@ -224,44 +224,6 @@ describe("publishing", () => {
       detail: containing(detail),
     });
     expect(await read()).toEqual({ a: "a" });
-  });
-});
-
-describe("pruning", () => {
-  test("deletes only unreferenced uploads below the mark", async () => {
-    const { boundary, upload, versions, at } = await openBoundary();
-    await boundary.publish(await upload(one, { kept: "1", replaced: "22" }, "a"));
-    await upload(one, { abandoned: "4444" }, "b");
-    await worker.createMultipartUpload(at("data/1/b/incomplete"));
-    await boundary.advance(two, "pod:b/1");
-    await boundary.publish({ ...(await upload(two, { replaced: "2" }, "c")), merge: true });
-    await upload(two, { pending: "2" }, "d");
-    await worker.createMultipartUpload(at("data/2/d/incomplete"));
-    await worker.putObject({ ...at("data/notes"), Body: "no token" });
-
-    expect(await boundary.prune({ dryRun: true })).toEqual({ objects: 3, bytes: 6 });
-    expect(await boundary.prune({})).toEqual({ objects: 3, bytes: 6 });
-    expect(await boundary.prune({})).toEqual({ objects: 0, bytes: 0 });
-    expect((await versions()).filter((key) => key.startsWith("data/"))).toEqual([
-      "data/1/a/kept",
-      "data/2/c/replaced",
-      "data/2/d/pending",
-      "data/notes",
-    ]);
-  });
-
-  test("keeps what is published while it runs", async () => {
-    const proxy = await startProxy();
-    const { boundary, upload, read } = await openBoundary({ endpoint: proxy.url.origin });
-    await boundary.publish(await upload(one, { a: "1" }));
-    const listing = proxy.hold({ path: /versions/ }, { times: 1 });
-    const pruning = boundary.prune({});
-    await listing.arrived();
-    await boundary.publish(await upload(one, { a: "2" }));
-    await boundary.advance(two, "pod:b/1");
-    listing.heal();
-    expect(await pruning).toMatchObject({ objects: 0 });
-    expect(await read()).toEqual({ a: "2" });
   });
 });
 

@@ -2,14 +2,14 @@ import { afterEach, expect, test } from "vitest";
 import { environmentOf } from "../harness/seaweedfs/server.ts";
 import { fenceline, killAllRuns, script } from "../unit/cli/fenceline.ts";
 import { cli } from "../unit/cli/in-process.ts";
-import { makeTree, readCurrent, resource, servers, startFenceline } from "./support.ts";
+import { admin, makeTree, readCurrent, resource, servers, startFenceline } from "./support.ts";
 
 afterEach(killAllRuns);
 
 const patiently = { timeout: 60_000 };
 
-test("publishes under exec, fetches without a cluster, rejects a stale token and prunes", async () => {
-  const { dev, url, spec } = await startFenceline();
+test("publishes under exec, fetches without a cluster, rejects a stale token, rolls back and prunes", async () => {
+  const { dev, url, spec, at } = await startFenceline({ keepPublications: 1 });
   const run = async (args: string[], env: Record<string, string> = dev.env) => {
     const { ended, stdout, stderr } = fenceline(args, { ...environmentOf("worker"), ...env });
     return { code: await ended, stdout: stdout(), stderr: stderr() };
@@ -38,16 +38,28 @@ test("publishes under exec, fetches without a cluster, rejects a stale token and
     code: 5,
     stderr: expect.stringContaining("token 1 is stale"),
   });
-  expect((await local("prune", resource)).stdout).toBe("deleted 1 object (1 B)\n");
+  expect(await local("publish", "--from-version", "1", ...stale)).toMatchObject({ code: 5 });
+  expect((await run([...exec, script, "s3", "list", resource])).stdout).toMatch(
+    /^version 2 \(1 file, 1 B\), token 2, \S+Z, current\nversion 1 \(1 file, 1 B\), token 1, \S+Z\n$/,
+  );
+  expect((await run([...exec, script, "s3", "publish", "--from-version", "1"])).stdout).toBe(
+    "published version 3 (1 file, 1 B) to shop/reports\n",
+  );
+  const current = ["--resource", resource, "--token", "4"];
+  expect(await local("publish", "--from-version", "3", ...current)).toMatchObject({ code: 0 });
+  await admin.putObject({ ...at("data/2024/old"), Body: "old" });
+  expect((await local("prune", resource)).stdout).toBe(
+    "deleted 1 object (1 B)\nkept 1 unused object (3 B) without proof that Fenceline published and replaced it, such as data/2024/old\n",
+  );
 
   const target = await makeTree();
   const store = { AWS_ENDPOINT_URL: spec.endpoint, AWS_REGION: "us-east-1" };
   expect(await run(["s3", "fetch", url, target, "-q", "-o", "json"], store)).toEqual({
     code: 0,
-    stdout: '{"version":2,"files":1,"bytes":1}\n',
+    stdout: '{"version":4,"files":1,"bytes":1}\n',
     stderr: "",
   });
-  expect(await readCurrent(target)).toEqual({ b: "B" });
+  expect(await readCurrent(target)).toEqual({ a: "A" });
 });
 
 test("reports invalid arguments in one line", async () => {
@@ -60,6 +72,9 @@ test("reports invalid arguments in one line", async () => {
     [`publish out --resource ${resource} --token x`]: "token: give a decimal string",
     [`publish --upload a/b ${grant}`]: "upload: give the name of one directory",
     [`publish --upload a --remove b ${grant}`]: "remove: requires merge",
+    [`publish out --from-version 1 ${grant}`]: "either a directory or",
+    [`publish --from-version latest ${grant}`]: "use a number from fenceline s3 list",
+    [`publish --from-version 1 --merge ${grant}`]: "cannot be combined with merge",
     "fetch s3://bucket out": "use s3://bucket/prefix",
     "prune reports": "use namespace/name",
   })) {

@@ -8,13 +8,15 @@ import { parseFencedResource } from "../../src/api/fenced-resource.ts";
 import { resourceSpec } from "../../src/api/resource-spec.ts";
 import { unissued } from "../../src/boundary/port.ts";
 import { startBoundaries } from "../../src/boundary/registry.ts";
-import { canPublish } from "../../src/boundary/s3/publications.ts";
+import { canPublish, type PublishingBoundary } from "../../src/boundary/s3/publications.ts";
+import { repair } from "../../src/boundary/s3/repair.ts";
 import { fetchPublished } from "../../src/client/s3.ts";
 import type { Token } from "../../src/core/token.ts";
 import { startDev } from "../../src/dev/testing.ts";
-import { systemClock } from "../../src/runtime/clock.ts";
+import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
 import { makeMetrics } from "../../src/runtime/metrics.ts";
 import { parseHead } from "../../src/s3/head.ts";
+import { withBucket } from "../../src/s3/operations.ts";
 import { forEachConcurrently } from "../../src/s3/transfer.ts";
 import { type HttpProxyOptions, startHttpProxy } from "../harness/fault-proxy/http.ts";
 import { bucket, connectAs, credentialsOf, environmentOf, type S3User } from "../harness/seaweedfs/server.ts";
@@ -153,6 +155,30 @@ export const openBoundary = async (overrides?: object) => {
   expect(await boundary.reopen(token(1), "pod:a/1", unissued)).toEqual({ outcome: "ok" });
   return { ...prefix, boundary };
 };
+
+/** Follows the cursor to the end. */
+export const pruneFully = async (boundary: PublishingBoundary, dryRun: boolean) => {
+  const totals = { objects: 0, requests: 0 };
+  let cursor: string | undefined;
+  do {
+    const response = await boundary.prune({ dryRun, cursor });
+    if ("code" in response) throw new Error(response.detail);
+    totals.objects += response.objects;
+    totals.requests += 1;
+    ({ cursor } = response);
+  } while (cursor !== undefined);
+  return totals;
+};
+
+/** Does what `fenceline s3 repair` does. */
+export const repairPrefix = ({ spec }: { spec: Spec }, options?: { dryRun?: boolean; trustSize?: boolean }) =>
+  withBucket(spec, { s3: { ...s3, credentials: credentialsOf("fenceline") } }, (bucket) =>
+    repair(
+      { bucket, clock: systemClock, random: systemRandom },
+      { ...options, onProgress() {} },
+      new AbortController().signal,
+    ),
+  );
 
 /** Returns a file with shop/reports and its Secrets. */
 export const writeManifests = async (spec: Spec): Promise<string> => {

@@ -1,6 +1,16 @@
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { appendFileSync } from "node:fs";
-import { readdir, readFile, symlink, truncate } from "node:fs/promises";
+import {
+  cp,
+  mkdir,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  symlink,
+  truncate,
+  writeFile,
+} from "node:fs/promises";
 import { describe, expect, test } from "vitest";
 import { acquire } from "../../src/client/holding.ts";
 import {
@@ -26,7 +36,7 @@ import {
 } from "./support.ts";
 
 const start = async () => {
-  const world = await startFenceline();
+  const world = await startFenceline({ keepPublications: 0 });
   const hold = () => acquire(world.dev.connect(), resource, { onTrouble() {} });
   return { ...world, hold, holding: await hold() };
 };
@@ -113,7 +123,7 @@ describe("a program", () => {
 describe("fetching", () => {
   /** The target has version 1, and version 2 is published. */
   const startOutdated = async () => {
-    const world = await openBoundary();
+    const world = await openBoundary({ keepPublications: 0 });
     const [proxy, parent] = [await startProxy(), await makeTree()];
     const target = `${parent}/target`;
     const fetch = () => fetchPublished(world.url, target, { s3: { ...s3, endpoint: proxy.url.origin } });
@@ -134,7 +144,8 @@ describe("fetching", () => {
     await fetch();
     await fetch();
     expect(Object.keys(await readCurrent(target))).toEqual(["b", "c"]);
-    expect(await readdir(target)).toHaveLength(3);
+    // The link, and two snapshots with their inventories.
+    expect(await readdir(target)).toHaveLength(5);
   });
 
   test("rejects a manifest with a path outside the target", async () => {
@@ -162,6 +173,48 @@ describe("fetching", () => {
     expect(await readCurrent(target)).toEqual({ mine: "mine" });
   });
 
+  test("does not replace a `current` that appears during the download", async () => {
+    const { url, proxy } = await startOutdated();
+    const target = await makeTree();
+    const download = proxy.hold({ path: /\/c\?/ });
+    const fetching = fetchPublished(url, target, { s3: { ...s3, endpoint: proxy.url.origin } });
+    await download.arrived();
+    await writeFile(`${target}/current`, "mine");
+    download.heal();
+    await expect(fetching).rejects.toThrow("was not created by a fetch");
+    expect(await readdir(target)).toEqual(["current"]);
+    expect(await readFile(`${target}/current`, "utf8")).toBe("mine");
+  });
+
+  test("keeps and reports the files that another program added to a snapshot or changed", async () => {
+    const { target, fetch, boundary, upload } = await startOutdated();
+    await boundary.publish(await upload(token(1), { same: "s", edited: "e", "moved/file": "m" }));
+    await fetch();
+    const [snapshot, outside] = [await realpath(`${target}/current`), await makeTree()];
+    await writeFile(`${snapshot}/added`, "mine");
+    await writeFile(`${snapshot}/edited`, "E");
+    await rename(`${snapshot}/moved`, `${outside}/moved`);
+    await symlink(`${outside}/moved`, `${snapshot}/moved`);
+    await fetch();
+    expect(await fetch()).toMatchObject({ kept: [snapshot] });
+    expect(await readdir(snapshot)).toEqual(["added", "edited", "moved"]);
+    expect(await readFile(`${snapshot}/edited`, "utf8")).toBe("E");
+    expect(await readdir(`${outside}/moved`)).toEqual(["file"]);
+  });
+
+  test("cleans up a copied target, but keeps a snapshot without an inventory", async () => {
+    const { url, target, fetch } = await startOutdated();
+    await fetch();
+    const copy = await makeTree();
+    await cp(target, copy, { recursive: true, verbatimSymlinks: true });
+    const unlisted = `${copy}/.fenceline-${randomUUID()}`;
+    await mkdir(unlisted);
+    await writeFile(`${unlisted}/a`, "fetched by 0.1.0");
+    expect(await fetchPublished(url, copy, { s3 })).toMatchObject({ kept: [unlisted] });
+    expect(await readdir(copy)).toHaveLength(6);
+    expect(await readdir(unlisted)).toEqual(["a"]);
+  });
+
   test("starts again if its version is replaced and pruned", async () => {
     const { proxy, target, fetch, boundary, upload } = await startOutdated();
     const download = proxy.hold({ path: /\/c\?/ });
@@ -170,7 +223,7 @@ describe("fetching", () => {
     expect(await readCurrent(target)).toEqual({ a: "1" });
     await boundary.advance(token(2), "pod:b/1");
     await boundary.publish(await upload(token(2), { d: "3" }));
-    await boundary.prune({});
+    expect(await boundary.prune({})).toMatchObject({ objects: 3 });
     download.heal();
     expect(await fetching).toMatchObject({ version: 3 });
     expect(await readCurrent(target)).toEqual({ d: "3" });

@@ -3,6 +3,8 @@ import { z } from "zod";
 import type { Rule } from "../crd.ts";
 import { wholeSecretRef } from "./secret-ref.ts";
 
+export const defaultKeepPublications = 3;
+
 export const s3Spec = z
   .object({
     endpoint: z
@@ -42,6 +44,15 @@ export const s3Spec = z
     workerSecretRef: wholeSecretRef(
       "Secret with the workers' credentials, under the same keys. The probe uses it to check that workers cannot bypass the boundary. Default: none; the guarantee is then Advisory.",
     ).optional(),
+    // A schema default would change the hash of every released spec.
+    keepPublications: z
+      .int()
+      .min(0)
+      .max(50)
+      .optional()
+      .describe(
+        `Number of earlier publications that a prune keeps and a holder can publish again: 0 to 50, default ${defaultKeepPublications}.`,
+      ),
   })
   .describe("A prefix in an S3-compatible bucket. Required with type S3, and not allowed otherwise.");
 

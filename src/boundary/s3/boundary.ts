@@ -9,10 +9,10 @@
  * | open | compared with the mark | no change | no change |
  */
 import type { Agent } from "node:http";
-import type { S3Spec } from "../../api/boundaries/s3.ts";
+import { defaultKeepPublications, type S3Spec } from "../../api/boundaries/s3.ts";
 import { type Problem, problem } from "../../api/problem.ts";
 import { BucketError, openBucket } from "../../s3/bucket.ts";
-import { headKey, type HeadObject, markOf, versionOf } from "../../s3/head.ts";
+import { dataPrefix, headKey, type HeadObject, markOf, versionOf } from "../../s3/head.ts";
 import type { S3Credentials } from "../../s3/types.ts";
 import { type Advance, type Marks, unissued, type Verification } from "../port.ts";
 import {
@@ -24,20 +24,22 @@ import {
   updateHead,
   within,
 } from "./head-store.ts";
+import { listPublications } from "./history.ts";
+import { makeSpotCheck } from "./mismatch.ts";
 import { makeProbe } from "./probe.ts";
 import { prune } from "./prune.ts";
 import type { PublishingBoundary } from "./publications.ts";
 import { publish, requireOpen } from "./publish.ts";
 import { readRejections } from "./rejections.ts";
 
-export interface S3BoundaryDeps extends Omit<HeadDeps, "bucket"> {
+export interface S3BoundaryDeps extends Omit<HeadDeps, "bucket" | "keep"> {
   spec: S3Spec;
   agent: Agent;
   credentials: S3Credentials;
   workerCredentials: S3Credentials | undefined;
 }
 
-const timeouts = { headMs: 10_000, probeMs: 20_000, requestMs: 60_000 };
+const timeouts = { listMs: 3_000, headMs: 10_000, probeMs: 20_000, requestMs: 60_000 };
 
 const ok = { outcome: "ok" } as const;
 
@@ -63,6 +65,25 @@ const recoverHead = async (deps: HeadDeps, signal: AbortSignal): Promise<HeadObj
   };
 };
 
+/** Raises the mark, and notes whether the token's directory is unused. A failed listing only forfeits that proof. */
+const raiseMark = async (
+  { bucket, clock }: HeadDeps,
+  head: HeadObject,
+  token: bigint,
+  holder: string | null,
+  signal: AbortSignal,
+): Promise<HeadObject> => {
+  const isEmpty = await within(clock, timeouts.listMs, signal, async (signal) => {
+    const { value: page } = await bucket.listVersions(`${dataPrefix}${token}/`, signal).next();
+    return page?.versions.length === 0 && page.lastKey === undefined;
+  }).catch((error: unknown) => {
+    if (!isStoreFailure(error)) throw error;
+    return false;
+  });
+  const mark = token.toString();
+  return { ...head, mark, holder, emptyAtGrant: isEmpty ? mark : undefined };
+};
+
 export const makeS3Boundary = ({
   spec,
   agent,
@@ -70,12 +91,18 @@ export const makeS3Boundary = ({
   workerCredentials,
   ...rest
 }: S3BoundaryDeps): PublishingBoundary => {
-  const { secretRef, workerSecretRef: _, ...location } = spec;
+  const {
+    secretRef,
+    workerSecretRef: _,
+    keepPublications: keep = defaultKeepPublications,
+    ...location
+  } = spec;
   const connect = (credentials: S3Credentials) =>
     openBucket({ ...location, agent, credentials, maxAttempts: 1 });
-  const deps = { ...rest, bucket: connect(credentials) };
+  const deps = { ...rest, keep, bucket: connect(credentials) };
   const { resource, issuer, clock, random } = deps;
   const probe = makeProbe(deps, workerCredentials && connect(workerCredentials));
+  const spotCheck = makeSpotCheck(deps);
   /** The closing ID last reported as `unissued`. A late reopen must not match a head that was created again since. */
   let unissuedClosing: string | null | undefined;
 
@@ -106,34 +133,38 @@ export const makeS3Boundary = ({
       ? undefined
       : ({ outcome: "issuer_mismatch", issuer: head.issuer } as const);
 
-  const changeMark = (signal: AbortSignal | undefined, decide: (head: HeadObject) => HeadChange<Advance>) =>
+  const changeMark = (
+    signal: AbortSignal | undefined,
+    decide: (head: HeadObject, signal: AbortSignal) => Promise<HeadChange<Advance>>,
+  ) =>
     orUnknown(timeouts.headMs, signal, (signal) =>
       updateHead<Advance>(deps, signal, (head) => {
         if (head === undefined) return { result: { outcome: "closed", closing: "missing" } };
         const mismatch = findMismatch(head);
-        return mismatch === undefined ? decide(head) : { result: mismatch };
+        return mismatch === undefined ? decide(head, signal) : { result: mismatch };
       }),
     );
 
   return {
     advance: (token, holder, signal) =>
-      changeMark(signal, (head) => {
+      changeMark(signal, async (head, signal) => {
         const mark = markOf(head);
         if (head.closing !== null) return { result: { outcome: "closed", closing: head.closing } };
-        if (token > mark) return { result: ok, next: { ...head, mark: token.toString(), holder } };
+        if (token > mark) return { result: ok, next: await raiseMark(deps, head, token, holder, signal) };
         return { result: token === mark && holder === head.holder ? ok : { outcome: "refused", mark } };
       }),
 
     reopen(token, holder, closing, signal) {
       const expected = closing === unissued ? unissuedClosing : closing;
-      return changeMark(signal, (head) => {
+      return changeMark(signal, async (head, signal) => {
         if (head.closing === null && token <= markOf(head)) return { result: ok };
         if (head.closing !== expected)
           return {
             result: { outcome: "unknown", message: "the head has changed since it was found closed" },
           };
-        const raised = token > markOf(head) && { mark: token.toString(), holder: holder ?? null };
-        return { result: ok, next: { ...head, ...raised, issuer, closing: null } };
+        const raised =
+          token > markOf(head) ? await raiseMark(deps, head, token, holder ?? null, signal) : head;
+        return { result: ok, next: { ...raised, issuer, closing: null } };
       });
     },
 
@@ -167,13 +198,22 @@ export const makeS3Boundary = ({
     verify: (signal) =>
       orUnknown(timeouts.probeMs, signal, async (signal): Promise<Verification> => {
         const message = await probe(signal);
-        return message === undefined ? { outcome: "proven" } : { outcome: "open", message };
+        if (message !== undefined) return { outcome: "open", message };
+        const mismatch = await spotCheck(signal);
+        return mismatch === undefined
+          ? { outcome: "proven" }
+          : { outcome: "open", message: mismatch, consequence: "the head does not match the bucket" };
       }),
 
     locate: () =>
       orProblem("store_unavailable", async (signal) => {
         const head = requireOpen(deps, (await readHead(deps, signal))?.head);
         return "code" in head ? head : { resource, ...location, version: versionOf(head) };
+      }),
+    list: () =>
+      orProblem("store_unavailable", async (signal) => {
+        const head = requireOpen(deps, (await readHead(deps, signal))?.head);
+        return "code" in head ? head : { publications: await listPublications(deps, head, signal) };
       }),
     publish: (request) => orProblem("outcome_unknown", (signal) => publish(deps, request, signal)),
     prune: (request) => orProblem("store_unavailable", (signal) => prune(deps, request, signal)),

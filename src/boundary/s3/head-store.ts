@@ -12,14 +12,19 @@ import { type Bucket, BucketError } from "../../s3/bucket.ts";
 import { headKey, type HeadObject, parseHead } from "../../s3/head.ts";
 import { PublicationError } from "../../s3/types.ts";
 
-export interface HeadDeps {
+export interface HeadAccess {
   bucket: Bucket;
   /** `namespace/name`. */
   resource: string;
-  /** Identity of this cluster. */
-  issuer: string;
   clock: Clock;
   random: Random;
+}
+
+export interface HeadDeps extends HeadAccess {
+  /** Identity of this cluster. */
+  issuer: string;
+  /** Number of earlier publications to keep. */
+  keep: number;
 }
 
 /** The result to return once `next`, if any, is stored. */
@@ -41,7 +46,7 @@ export const isPermanent = ({ status = 500 }: BucketError): boolean =>
   status < 500 && status !== 408 && status !== 429;
 
 /** Undefined if the head does not exist. Throws if it is invalid or belongs to another resource. */
-export const readHead = async ({ bucket, resource }: HeadDeps, signal: AbortSignal, versionId?: string) => {
+export const readHead = async ({ bucket, resource }: HeadAccess, signal: AbortSignal, versionId?: string) => {
   const stored = await bucket.read({ key: headKey, versionId }, signal);
   if (stored === undefined) return undefined;
   const head = parseHead(stored.text, bucket.url(headKey));
@@ -54,7 +59,7 @@ export const readHead = async ({ bucket, resource }: HeadDeps, signal: AbortSign
 
 /** Applies `decide` to the current head. It must recognize its own change, because a response can be lost. */
 export const updateHead = async <T>(
-  deps: HeadDeps,
+  deps: HeadAccess,
   signal: AbortSignal,
   decide: (head: HeadObject | undefined) => HeadChange<T> | Promise<HeadChange<T>>,
 ): Promise<T> => {

@@ -1,11 +1,166 @@
-/** Deletes data that is unreferenced and below the high-water mark, both according to one read of the head (S7). */
-import type { Problem } from "../../api/problem.ts";
+/**
+ * Deletes the object versions that a holder provably uploaded and published, once no kept publication uses them (S7).
+ * A request does a bounded part of the work and returns a cursor.
+ *
+ * | step | action |
+ * | --- | --- |
+ * | check | stop unless the head matches the bucket |
+ * | retire | store `keptFrom` in the head, which fails a concurrent publication of a version below it |
+ * | delete | if `keptFrom` is unchanged, delete the files of the retired records, and then those records |
+ * | survey | count the unused objects that remain |
+ */
+import { z } from "zod";
+import { type Problem, problem } from "../../api/problem.ts";
 import type { PruneRequest, PruneResponse } from "../../api/s3-http.ts";
 import type { Bucket, StoredVersion } from "../../s3/bucket.ts";
-import { dataPrefix, isFileKey, markOf, tokenOfKey, totalSize, versionOf } from "../../s3/head.ts";
+import {
+  dataPrefix,
+  type HeadObject,
+  isFileKey,
+  type ManifestEntry,
+  markOf,
+  tokenOfKey,
+  totalSize,
+  versionOf,
+} from "../../s3/head.ts";
 import { forEachConcurrently } from "../../s3/transfer.ts";
-import { type HeadDeps, readHead } from "./head-store.ts";
+import { type HeadChange, type HeadDeps, readHead, updateHead } from "./head-store.ts";
+import { firstKeptVersion, listRecords, readRecord, removeRecord } from "./history.ts";
+import { findMismatch } from "./mismatch.ts";
+import { findMissing, maxConcurrentRequests, pinOf } from "./pins.ts";
 import { requireOpen } from "./publish.ts";
+
+const maxBatchFiles = 1000;
+const maxBatchRecords = 32;
+
+const cursorSchema = z.object({
+  /** The next record and file to delete. Absent during the survey. */
+  next: z.tuple([z.int(), z.int()]).optional(),
+  /** The last key of the survey. */
+  after: z.string().optional(),
+  /** The survey's totals. A dry run subtracts the objects that it leaves for the survey to find. */
+  objects: z.int(),
+  bytes: z.int(),
+  example: z.string().optional(),
+});
+type Cursor = z.infer<typeof cursorSchema>;
+
+/** The cursor of a 0.1.0 replica starts the prune again. */
+const parseCursor = (text = ""): Cursor => {
+  try {
+    return cursorSchema.parse(JSON.parse(text));
+  } catch {
+    return { next: [0, 0], objects: 0, bytes: 0 };
+  }
+};
+
+/** A head and the lowest version that it keeps. */
+interface Retention {
+  head: HeadObject;
+  keptFrom: number;
+}
+
+const changed = ({ resource }: HeadDeps): Problem =>
+  problem("store_unavailable", `the head of ${resource} changed during the check: repeat the request`, {
+    retryAfterMs: 200,
+  });
+
+const checkHead = async (deps: HeadDeps, head: HeadObject, signal: AbortSignal) => {
+  const mismatch = await findMismatch(deps, head, head.files, signal);
+  if (mismatch === "superseded") return changed(deps);
+  return mismatch && problem("head_mismatch", `the head does not match the bucket: ${mismatch.message}`);
+};
+
+/** Returns a head after which no publication can use a version below `keptFrom`. */
+const retire = (deps: HeadDeps, { head: checked, keptFrom }: Retention, signal: AbortSignal) =>
+  updateHead(deps, signal, (found): HeadChange<HeadObject | Problem> => {
+    const head = requireOpen(deps, found);
+    if ("code" in head) return { result: head };
+    if (versionOf(head) < versionOf(checked) || head.rolledBackTo !== undefined)
+      return { result: changed(deps) };
+    return { result: head, ...((head.keptFrom ?? 0) < keptFrom && { next: { ...head, keptFrom } }) };
+  });
+
+/** Drops every version of a key that a kept publication names, because a repair may pin another version of it. */
+const withoutKept = async <T extends { key: string }>(
+  bucket: Bucket,
+  { head, keptFrom }: Retention,
+  candidates: readonly T[],
+  signal: AbortSignal,
+): Promise<T[]> => {
+  const unused = new Set(candidates.map(({ key }) => key));
+  for (const { key } of head.files) unused.delete(key);
+  if (unused.size === 0) return [];
+  await forEachConcurrently(await listRecords(bucket, keptFrom, signal), signal, async (version, signal) => {
+    for (const { key } of (await readRecord(bucket, version, signal))?.files ?? []) unused.delete(key);
+  });
+  return candidates.filter(({ key }) => unused.has(key));
+};
+
+/** Collects the next files of retired records, and the records that then have no further use. */
+const collectBatch = async (
+  bucket: Bucket,
+  { head, keptFrom }: Retention,
+  [from, offset]: [number, number],
+  signal: AbortSignal,
+) => {
+  const files = new Map<string, ManifestEntry>();
+  const finished: number[] = [];
+  const batch = (next?: [number, number]) => ({ files: [...files.values()], finished, next });
+  // The current holder can publish its own directory again, so its files wait for the next grant.
+  const isOld = ({ key }: ManifestEntry) => (tokenOfKey(key) ?? markOf(head)) < markOf(head);
+  const versions = await listRecords(bucket, from, signal, maxBatchRecords + 1);
+  const readOwned = async (version: number | undefined) => {
+    const record = version === undefined ? undefined : await readRecord(bucket, version, signal);
+    return record?.files.filter(({ owned }) => owned) ?? [];
+  };
+  let following: ManifestEntry[] | undefined;
+  for (const [position, version] of versions.entries()) {
+    if (version >= keptFrom) break;
+    if (position === maxBatchRecords) return batch([version, 0]);
+    const owned = following ?? (await readOwned(version));
+    following = await readOwned(versions[position + 1]);
+    // A file that a merge carried over is left to the last record that has it.
+    const carried = new Set(following.map(pinOf));
+    for (const [index, file] of owned.entries()) {
+      if ((version === from && index < offset) || carried.has(pinOf(file)) || !isOld(file)) continue;
+      if (files.size === maxBatchFiles) return batch([version, index]);
+      files.set(pinOf(file), file);
+    }
+    if (owned.every(isOld)) finished.push(version);
+  }
+  return batch();
+};
+
+const deleteBatch = async (
+  deps: HeadDeps,
+  checked: Retention,
+  start: [number, number],
+  dryRun: boolean,
+  signal: AbortSignal,
+) => {
+  const { bucket } = deps;
+  const { files, finished, next } = await collectBatch(bucket, checked, start, signal);
+  const isIdle = dryRun || files.length + finished.length === 0;
+  const head = isIdle ? checked.head : await retire(deps, checked, signal);
+  if ("code" in head) return head;
+  const unused = await withoutKept(bucket, { ...checked, head }, files, signal);
+  const missing = new Set(await findMissing(bucket, unused, signal));
+  const deleted = unused.filter((file) => !missing.has(file));
+  if (!isIdle) {
+    // Another prune may have removed a kept record before it was read, after a holder had published it again.
+    const { keptFrom = 0 } = (await readHead(deps, signal))?.head ?? {};
+    if (keptFrom !== Math.max(checked.keptFrom, head.keptFrom ?? 0)) return changed(deps);
+    await forEachConcurrently(
+      deleted,
+      signal,
+      (file, signal) => bucket.remove(file, signal),
+      maxConcurrentRequests,
+    );
+    await forEachConcurrently(finished, signal, (version, signal) => removeRecord(bucket, version, signal));
+  }
+  return { deleted, next };
+};
 
 /** Lists about one page, ending with all versions of a key. A version ID is no cursor, because it may be deleted. */
 const listBatch = async (bucket: Bucket, after: string | undefined, signal: AbortSignal) => {
@@ -21,30 +176,57 @@ const listBatch = async (bucket: Bucket, after: string | undefined, signal: Abor
   return { versions, cursor };
 };
 
+/** Adds one page of the numbered directories, except the current holder's, to the totals. */
+const survey = async (
+  bucket: Bucket,
+  retention: Retention,
+  totals: Cursor,
+  signal: AbortSignal,
+): Promise<Cursor> => {
+  const { versions, cursor: after } = await listBatch(bucket, totals.after, signal);
+  const incomplete = after === undefined ? await bucket.listIncomplete(dataPrefix, signal) : [];
+  const found = [
+    ...versions.filter(({ isDeleteMarker }) => !isDeleteMarker),
+    ...incomplete.map((key) => ({ key, size: 0 })),
+  ].filter(
+    ({ key }) => isFileKey(key) && /^data\/\d+\//.test(key) && tokenOfKey(key) !== markOf(retention.head),
+  );
+  const unused = await withoutKept(bucket, retention, found, signal);
+  return {
+    after,
+    objects: totals.objects + unused.length,
+    bytes: totals.bytes + totalSize(unused),
+    example: totals.example ?? unused[0]?.key,
+  };
+};
+
 export const prune = async (
   deps: HeadDeps,
-  { dryRun = false, cursor: after }: PruneRequest,
+  { dryRun = false, cursor: text }: PruneRequest,
   signal: AbortSignal,
 ): Promise<PruneResponse | Problem> => {
   const { bucket } = deps;
   const head = requireOpen(deps, (await readHead(deps, signal))?.head);
   if ("code" in head) return head;
-  // An empty head may have replaced a lost one, and the data is then needed for recovery.
-  if (versionOf(head) === 0) return { objects: 0, bytes: 0 };
-
-  const mark = markOf(head);
-  const isOld = ({ key }: { key: string }) => (tokenOfKey(key) ?? mark) < mark;
-  const referenced = new Map(head.files.map(({ key, versionId }) => [key, versionId]));
-  const { versions, cursor } = await listBatch(bucket, after, signal);
-  // Stores with real directories may delete their contents with them.
-  const unused = versions.filter(
-    (each) => isOld(each) && isFileKey(each.key) && referenced.get(each.key) !== each.versionId,
-  );
-  const incomplete =
-    cursor === undefined ? (await bucket.listIncomplete(dataPrefix, signal)).filter(isOld) : [];
-  if (!dryRun) {
-    await forEachConcurrently(unused, signal, (version, signal) => bucket.remove(version, signal));
-    await forEachConcurrently(incomplete, signal, (upload, signal) => bucket.abortIncomplete(upload, signal));
+  const retention = { head, keptFrom: firstKeptVersion(head, deps.keep) };
+  let cursor = parseCursor(text);
+  let removed = { objects: 0, bytes: 0 };
+  if (cursor.next !== undefined) {
+    const batch =
+      (await checkHead(deps, head, signal)) ??
+      (await deleteBatch(deps, retention, cursor.next, dryRun, signal));
+    if ("code" in batch) return batch;
+    removed = { objects: batch.deleted.length, bytes: totalSize(batch.deleted) };
+    cursor = {
+      next: batch.next,
+      objects: cursor.objects - (dryRun ? removed.objects : 0),
+      bytes: cursor.bytes - (dryRun ? removed.bytes : 0),
+    };
+    if (cursor.next !== undefined) return { ...removed, cursor: JSON.stringify(cursor) };
   }
-  return { objects: unused.length + incomplete.length, bytes: totalSize(unused), cursor };
+  cursor = await survey(bucket, retention, cursor, signal);
+  if (cursor.after !== undefined) return { ...removed, cursor: JSON.stringify(cursor) };
+  const { objects, bytes, example } = cursor;
+  if (objects <= 0) return removed;
+  return { ...removed, kept: { objects, bytes: Math.max(bytes, 0), ...(!dryRun && { example }) } };
 };

@@ -1,11 +1,18 @@
 /** The operations that an S3 boundary adds to the common interface. */
 import type { Problem } from "../../api/problem.ts";
-import type { PruneRequest, PruneResponse, PublishRequest, S3Response } from "../../api/s3-http.ts";
+import type {
+  PruneRequest,
+  PruneResponse,
+  PublicationsResponse,
+  PublishRequest,
+  S3Response,
+} from "../../api/s3-http.ts";
 import type { Publication } from "../../s3/types.ts";
 import type { Boundary } from "../port.ts";
 
 export interface PublishingBoundary extends Boundary {
   locate(): Promise<S3Response | Problem>;
+  list(): Promise<PublicationsResponse | Problem>;
   publish(request: PublishRequest): Promise<Publication | Problem>;
   prune(request: PruneRequest): Promise<PruneResponse | Problem>;
 }

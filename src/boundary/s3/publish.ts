@@ -1,12 +1,15 @@
 /**
- * Publishes an upload. The manifest is built here from a listing of the caller's own directory and from the head that
- * it replaces, so it cannot refer to anything that a prune may delete (S7).
+ * Publishes an upload, or a kept publication again. The manifest is built here from a listing of the caller's own
+ * directory, from the head that it replaces, or from a publication which that head keeps. It therefore cannot refer to
+ * anything that a prune may delete (S7).
  */
 import { createHash } from "node:crypto";
 import { type Problem, problem } from "../../api/problem.ts";
 import type { PublishRequest } from "../../api/s3-http.ts";
+import { formatMicroTime } from "../../runtime/microtime.ts";
 import type { Bucket, StoredVersion } from "../../s3/bucket.ts";
 import {
+  appendCommit,
   findPathProblem,
   type HeadObject,
   isFileKey,
@@ -21,10 +24,11 @@ import {
 } from "../../s3/head.ts";
 import { forEachConcurrently } from "../../s3/transfer.ts";
 import type { Publication } from "../../s3/types.ts";
-import { type HeadChange, type HeadDeps, updateHead } from "./head-store.ts";
+import { type HeadChange, type HeadDeps, isStoreFailure, updateHead } from "./head-store.ts";
+import { firstKeptVersion, listRecords, readRecord, recordCurrent } from "./history.ts";
+import { describeMissing } from "./mismatch.ts";
+import { findMissing } from "./pins.ts";
 import { countRejection } from "./rejections.ts";
-
-const maxCommits = 64;
 
 /** Returns the head if it is open and belongs to this cluster. */
 export const requireOpen = (
@@ -64,24 +68,37 @@ const listUpload = async (bucket: Bucket, under: string, signal: AbortSignal): P
       if (isFileKey(key) && !latest.has(key)) skipped.push(key);
     }
   await forEachConcurrently(skipped, signal, async (key, signal) =>
-    latest.set(key, await bucket.latestVersion(key, signal)),
+    latest.set(key, await bucket.stat({ key }, signal)),
   );
   return [...latest.values()]
     .map(({ key, versionId, etag, size }) => ({ path: key.slice(under.length), key, versionId, etag, size }))
     .toSorted(byPath);
 };
 
-const digestOf = (uploaded: ManifestEntry[], { merge = false, remove = [] }: PublishRequest): string =>
+const digestOf = (
+  uploaded: ManifestEntry[],
+  { merge = false, remove = [], fromVersion }: PublishRequest,
+): string =>
   createHash("sha256")
-    .update(JSON.stringify([uploaded.map(({ path, etag }) => [path, etag]), merge, remove]))
+    .update(JSON.stringify([fromVersion ?? uploaded.map(({ path, etag }) => [path, etag]), merge, remove]))
     .digest("base64url");
+
+const randomName = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
+
+/**
+ * Whether the upload cannot include objects that were there before the grant: either the token's directory was empty,
+ * or the request comes from Fenceline's uploader, which uses a random name and counts its files.
+ */
+const isOwnUpload = (head: HeadObject, { token, upload, files }: PublishRequest): boolean =>
+  head.emptyAtGrant === token.toString() || (files !== undefined && randomName.test(upload));
 
 /** Returns the next manifest, or why there is none. */
 const buildManifest = (
   head: HeadObject,
   uploaded: ManifestEntry[],
-  { merge = false, remove = [], files: expected = uploaded.length }: PublishRequest,
+  request: PublishRequest,
 ): ManifestEntry[] | string => {
+  const { merge = false, remove = [], files: expected = uploaded.length } = request;
   if (uploaded.length === 0 && remove.length === 0) return "it contains no objects: upload them first";
   if (uploaded.length !== expected)
     return `expected ${expected} files but found ${uploaded.length}: complete the upload`;
@@ -91,8 +108,14 @@ const buildManifest = (
     ({ path }) =>
       merge && !replaced.has(path) && ![path, ...parentsOf(path)].some((each) => removed.has(each)),
   );
-  const files = [...kept, ...uploaded].toSorted(byPath);
-  if (Buffer.byteLength(JSON.stringify(files)) > maxManifestBytes)
+  const added = isOwnUpload(head, request)
+    ? uploaded.map((file) => ({ ...file, owned: true as const }))
+    : uploaded;
+  const files = [...kept, ...added].toSorted(byPath);
+  // The flags do not count towards the limit. They fit in the rest of the head.
+  if (
+    Buffer.byteLength(JSON.stringify(files.map((file) => ({ ...file, owned: undefined })))) > maxManifestBytes
+  )
     return `the manifest would exceed ${maxManifestBytes} bytes: use fewer files or shorter paths`;
   return findPathProblem(files.map(({ path }) => path)) ?? files;
 };
@@ -126,19 +149,41 @@ const findRejection = (head: HeadObject, token: bigint, baseVersion: number): Pr
   return undefined;
 };
 
+/** The manifest of a publication that `head` keeps, if all its files still exist. */
+const findKeptFiles = async (
+  deps: HeadDeps,
+  head: HeadObject,
+  version: number,
+  signal: AbortSignal,
+): Promise<ManifestEntry[] | Problem> => {
+  const { bucket, resource, keep } = deps;
+  const isKept = version >= firstKeptVersion(head, keep);
+  const source = version === versionOf(head) ? head : isKept && (await readRecord(bucket, version, signal));
+  if (!source)
+    return problem(
+      "unknown_version",
+      `version ${version} of ${resource} is not kept: choose one from fenceline s3 list ${resource}`,
+    );
+  const missing = await findMissing(bucket, source.files, signal);
+  if (missing[0] === undefined) return source.files;
+  return problem("head_mismatch", describeMissing(deps, version, missing[0]));
+};
+
 export const publish = async (
   deps: HeadDeps,
   request: PublishRequest,
   signal: AbortSignal,
 ): Promise<Publication | Problem> => {
   const { bucket } = deps;
-  const { upload } = request;
+  const { upload, fromVersion } = request;
   const token = request.token.toString();
   const under = uploadPrefix(request.token, upload);
   let { baseVersion } = request;
   let uploaded: ManifestEntry[] | undefined;
+  let written: HeadObject | undefined;
 
   const result = await updateHead(deps, signal, async (found): Promise<HeadChange<Publication | Problem>> => {
+    written = undefined;
     const head = requireOpen(deps, found);
     if ("code" in head) return { result: head };
     baseVersion ??= versionOf(head);
@@ -146,24 +191,41 @@ export const publish = async (
     const earlier = head.commits.find((commit) => commit.token === token && commit.upload === upload);
     const rejection = earlier === undefined ? findRejection(head, request.token, baseVersion) : undefined;
     if (rejection !== undefined) return { result: rejection };
+    if (earlier?.version === versionOf(head)) written = head;
 
-    uploaded ??= await listUpload(bucket, under, signal);
+    uploaded ??= fromVersion === undefined ? await listUpload(bucket, under, signal) : [];
     const digest = digestOf(uploaded, request);
     if (earlier !== undefined) {
       const { version, files, bytes } = earlier;
       // A request with the original base version is a retry, even if its objects have been pruned since.
-      if (earlier.digest === digest || version === baseVersion + 1)
-        return { result: { version, files, bytes } };
+      const base = head.commits[head.commits.indexOf(earlier) - 1]?.version ?? version - 1;
+      if (earlier.digest === digest || base === baseVersion) return { result: { version, files, bytes } };
       const detail = `${bucket.url(under)} was published as version ${version} with other files or options: use a new upload name`;
       return { result: problem("idempotency_key_reused", detail) };
     }
-    const files = buildManifest(head, uploaded, request);
+    const files =
+      fromVersion === undefined
+        ? buildManifest(head, uploaded, request)
+        : await findKeptFiles(deps, head, fromVersion, signal);
     if (typeof files === "string")
       return { result: problem("invalid_request", `${bucket.url(under)}: ${files}`, { field: "upload" }) };
-    const publication = { version: baseVersion + 1, files: files.length, bytes: totalSize(files) };
-    const commits = [...head.commits, { token, upload, digest, ...publication }].slice(-maxCommits);
-    return { result: publication, next: { ...head, commits, files } };
+    if ("code" in files) return { result: files };
+
+    const recorded = await listRecords(bucket, baseVersion, signal);
+    if (!recorded.includes(baseVersion)) await recordCurrent(bucket, head, signal);
+    // A later record means that the head was rolled back, or else that the write below fails its condition.
+    const latest = recorded.at(-1) ?? baseVersion;
+    const rolledBackTo = head.rolledBackTo ?? (latest > baseVersion ? baseVersion : undefined);
+    const publication = { version: latest + 1, files: files.length, bytes: totalSize(files) };
+    const commit = { token, upload, digest, ...publication, time: formatMicroTime(deps.clock.wall()) };
+    written = { ...appendCommit(head, commit, files), rolledBackTo };
+    return { result: publication, next: written };
   });
+  // The record reveals a rollback of the head. If it cannot be written now, the next publication writes it.
+  if (written !== undefined)
+    await recordCurrent(bucket, written, signal).catch((error: unknown) => {
+      if (!isStoreFailure(error)) throw error;
+    });
   if ("code" in result && result.code === "stale_fencing_token") await countRejection(bucket, signal);
   return result;
 };

@@ -1,11 +1,12 @@
-/** `fenceline s3`: publishes, fetches and prunes. */
+/** `fenceline s3`: publishes, fetches, lists, prunes and repairs. */
 import { join } from "node:path";
 import { resourceText } from "../../api/text.ts";
+import { repair } from "../../boundary/s3/repair.ts";
 import { findS3Relay } from "../../runtime/s3-relay-url.ts";
-import { commitUpload, locate, pruneAll, type S3CallDeps } from "../../s3/coordinator.ts";
-import { currentLink } from "../../s3/fetch.ts";
+import { commitUpload, listKept, locate, pruneAll, type S3CallDeps } from "../../s3/coordinator.ts";
 import { uploadPrefix } from "../../s3/head.ts";
-import { buildRequest, fetchFrom, parseS3Url, uploadAndPublish } from "../../s3/operations.ts";
+import { buildRequest, fetchFrom, parseS3Url, uploadAndPublish, withBucket } from "../../s3/operations.ts";
+import { currentLink } from "../../s3/snapshots.ts";
 import {
   type PruneTotals,
   type Publication,
@@ -50,6 +51,9 @@ const withCoordinator = async <T>(
   }
 };
 
+const findLocation = async (source: string, invocation: S3Invocation) =>
+  source.includes("://") ? parseS3Url(source) : withCoordinator(source, invocation, locate);
+
 /** Never defaults to a pod's token file: by now it may hold a newer token than the one that the work started with. */
 const readGrant = ({ flags, deps: { env } }: S3Invocation) => {
   const { resource = env["FENCELINE_RESOURCE"] } = flags;
@@ -85,12 +89,24 @@ const commands = {
   async publish(invocation) {
     const { flags } = invocation;
     const [directory] = invocation.args;
-    if ((directory === undefined) === (flags.upload === undefined))
-      throw new CliError("usage", "specify either a directory or --upload: see fenceline s3 publish --help");
+    if ((directory === undefined) === ((flags.upload ?? flags.fromVersion) === undefined))
+      throw new CliError(
+        "usage",
+        "specify either a directory or --upload or --from-version: see fenceline s3 publish --help",
+      );
+    if (flags.fromVersion !== undefined && !/^[1-9]\d{0,14}$/.test(flags.fromVersion))
+      throw new CliError(
+        "usage",
+        `--from-version ${flags.fromVersion} is invalid: use a number from fenceline s3 list`,
+      );
+    const fromVersion = flags.fromVersion === undefined ? undefined : Number(flags.fromVersion);
     const { resource, token } = readGrant(invocation);
     const result = await withCoordinator(resource, invocation, (deps) =>
       directory === undefined
-        ? commitUpload(deps, buildRequest(token, flags.upload ?? "", flags))
+        ? commitUpload(
+            deps,
+            buildRequest(token, flags.upload ?? deps.random.uuid(), { ...flags, fromVersion }),
+          )
         : uploadAndPublish(deps, token, directory, { ...flags, ...transferOptions("uploaded", invocation) }),
     );
     return { result, text: `published ${describe(result)} to ${resource}` };
@@ -106,16 +122,46 @@ const commands = {
 
   async fetch(invocation) {
     const [source = "", directory = ""] = invocation.args;
-    const location = source.includes("://")
-      ? parseS3Url(source)
-      : await withCoordinator(source, invocation, locate);
     const result = await fetchFrom(
-      location,
+      await findLocation(source, invocation),
       directory,
       invocation.deps.random,
       transferOptions("downloaded", invocation),
     );
-    return { result, text: `fetched ${describe(result)} into ${join(directory, currentLink)}` };
+    const lines = [
+      `fetched ${describe(result)} into ${join(directory, currentLink)}`,
+      ...(result.kept ?? []).map(
+        (kept) => `kept ${kept}, which has files that no fetch provably wrote: check and delete it`,
+      ),
+    ];
+    return { result, text: lines.join("\n") };
+  },
+
+  async list(invocation) {
+    const publications = await withCoordinator(invocation.args[0] ?? "", invocation, listKept);
+    const lines = publications.map(
+      (each) =>
+        `${describe(each)}, token ${each.token}${each.time ? `, ${each.time}` : ""}${each.current ? ", current" : ""}`,
+    );
+    return { result: { publications }, text: lines.join("\n") || "nothing is published" };
+  },
+
+  async repair(invocation) {
+    const { args, flags, deps, signal, show } = invocation;
+    const location = await findLocation(args[0] ?? "", invocation);
+    const onProgress = (files: number) => show(`verified ${counted(files, "file")}`);
+    const result = await withBucket(location, { s3: flags, signal }, (bucket) =>
+      repair({ bucket, clock: deps.clock, random: deps.random }, { ...flags, onProgress }, signal),
+    );
+    const { version, repinned, rolledBackTo, incomplete } = result;
+    const lines = [
+      `${flags.dryRun ? "would pin" : "pinned"} ${counted(repinned, "file")} again; the current version ${flags.dryRun ? "would be" : "is"} ${version}`,
+      ...(rolledBackTo === undefined
+        ? []
+        : [`the head was rolled back to version ${rolledBackTo}: check fenceline s3 list before you prune`]),
+      ...incomplete.map((each) => `version ${each} has missing files and cannot be published again`),
+    ];
+    return { result, text: lines.join("\n") };
   },
 
   async prune(invocation) {
@@ -125,7 +171,11 @@ const commands = {
     const result = await withCoordinator(args[0] ?? "", invocation, (deps) =>
       pruneAll(deps, flags.dryRun, (totals) => show(`${summarize(totals)} so far`)),
     );
-    return { result, text: summarize(result) };
+    const { kept } = result;
+    const report =
+      kept &&
+      `\nkept ${counted(kept.objects, "unused object")} (${formatBytes(kept.bytes)}) without proof that Fenceline published and replaced ${kept.objects === 1 ? "it" : "them"}${kept.example ? `, such as ${kept.example}` : ""}`;
+    return { result, text: summarize(result) + (report ?? "") };
   },
 } satisfies Record<string, (invocation: S3Invocation) => Promise<{ result: object; text: string }>>;
 

@@ -16,7 +16,7 @@ export const s3Relay: ExecFeature =
       const isHeld = given === secret && resources.includes(resource);
       if (isHeld && relayS3(access.http, resource, verb, request, response)) return;
       const body = isHeld
-        ? problem("unknown_path", "no such route: use GET s3, POST publish or POST prune")
+        ? problem("unknown_path", "no such route: use GET s3, GET publications, POST publish or POST prune")
         : problem("unknown_resource", "fenceline exec holds no such S3 resource: add it with --resource");
       response.writeHead(body.status, { "content-type": problemType }).end(JSON.stringify(body));
     });

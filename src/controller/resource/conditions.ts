@@ -29,6 +29,8 @@ export interface Findings {
   open: string | undefined;
   /** `open` without its remedy, for events. */
   openCause?: string | undefined;
+  /** What follows from `open`, if it is not a bypass. */
+  consequence?: string | undefined;
   /** The number of side effects with an unknown outcome. */
   unknownEffects: number;
 }
@@ -90,11 +92,15 @@ const ready = (
   return trueCondition("Ready", `tokens are granted; ${guarantee}: ${guaranteeMeaning[guarantee]}`);
 };
 
-const boundary = ({ boundary, open }: Findings): ConditionState => {
+const boundary = ({
+  boundary,
+  open,
+  consequence = "a stale write may get through",
+}: Findings): ConditionState => {
   if (boundary === "guarded" && open !== undefined)
     return falseCondition("BoundaryGuarded", {
       reason: "BoundaryOpen",
-      message: `a stale write may get through: ${open}`,
+      message: `${consequence}: ${open}`,
     });
   if (boundary === "guarded")
     return trueCondition("Guarded", "the boundary is guarded and in sync with the Lease");

@@ -22,6 +22,7 @@ export interface Proof {
   open: string | undefined;
   /** `open` without its remedy, if the boundary separates the two. */
   openCause?: string | undefined;
+  consequence?: string | undefined;
   scope?: RoleScope | undefined;
   events: readonly PendingEvent[];
 }
@@ -100,6 +101,7 @@ export const reconcileGuarantee = async (
         at,
         open: tried.found.message,
         openCause: tried.found.cause,
+        consequence: tried.found.consequence,
         scope: tried.found.scope,
       };
     else if (before === undefined || elapsed(before.at, at) >= proofValidMs)
@@ -108,7 +110,14 @@ export const reconcileGuarantee = async (
     proof.last = last;
   }
   if (last?.open !== undefined)
-    return { ...unproven, open: last.open, openCause: last.openCause, scope: last.scope, events };
+    return {
+      ...unproven,
+      open: last.open,
+      openCause: last.openCause,
+      consequence: last.consequence,
+      scope: last.scope,
+      events,
+    };
   if (
     last !== before &&
     (proof.shownAt === undefined || elapsed(proof.shownAt, deps.clock.mono()) >= verifiedTimeIntervalMs)

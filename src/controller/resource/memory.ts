@@ -71,6 +71,7 @@ export interface Memory {
           hash: string;
           open: string | undefined;
           openCause?: string | undefined;
+          consequence?: string | undefined;
           guarantee?: "Idempotent" | undefined;
           scope?: RoleScope | undefined;
           at: MonoTime;

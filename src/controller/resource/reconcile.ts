@@ -49,7 +49,7 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   const hasKeys = resource.keys !== undefined;
   const sequence = await (hasKeys ? reconcileKeyedSequence : reconcileSequence)(context, bound, seen.mark);
   const boundary = await reconcileBoundary(context, seen, sequence);
-  const { guarantee, open, openCause, scope, events } = await reconcileGuarantee(
+  const { guarantee, open, openCause, consequence, scope, events } = await reconcileGuarantee(
     context,
     seen.access,
     boundary.findings,
@@ -64,6 +64,7 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
     boundary: boundary.findings,
     open,
     openCause,
+    consequence,
     unknownEffects: await countUnknownEffects(context, seen),
   };
   const outcome = {

@@ -30,8 +30,9 @@ export const fenceline = (
   args: readonly string[],
   env: Record<string, string> = {},
   launcher: readonly string[] = [],
+  program = script,
 ): Run => {
-  const [file = "", ...words] = [...launcher, process.execPath, script, ...args];
+  const [file = "", ...words] = [...launcher, process.execPath, program, ...args];
   const child = spawn(file, words, {
     env: { PATH: process.env["PATH"], HOME: "/nonexistent", ...env },
     stdio: [launcher.length === 0 ? "ignore" : "pipe", "pipe", "pipe"],
