@@ -37,6 +37,8 @@ test("every code keeps its released HTTP status", () => {
     task_undecided: 409,
     checkpoint_out_of_order: 409,
     version_conflict: 409,
+    unknown_version: 404,
+    head_mismatch: 409,
     redirect_blocked: 502,
     upstream_unavailable: 503,
   });
