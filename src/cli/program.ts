@@ -200,7 +200,10 @@ const addGuard = (program: Command, deps: CliDeps, ended: CliResult): void => {
     });
   declareAudit(databaseOptions(guard.command("audit")), deps);
   guardOptions(guard.command("remove"), "remove the guard from tables or from the whole database")
-    .option("--all", "drop the schema and its high-water marks; stale tokens are accepted again")
+    .option(
+      "--all",
+      "drop the schema with all high-water marks, sequences, checkpoints and the ledger; stale tokens are accepted again",
+    )
     .action(async (flags: GuardFlags) => (await import("./commands/guard.ts")).remove(flags, deps));
 };
 

@@ -13,6 +13,7 @@ import { tablePrivileges } from "./schema/table-privileges.ts";
 import { gateClass } from "./schema/fragments.ts";
 import { sql } from "./sql.ts";
 import { sqlFile } from "./sql-file.ts";
+import { foreignObjects } from "./statements/foreign-objects.ts";
 
 /** This release cannot use the installed schema. The one-line message gives the address, cause and fix. */
 export class SchemaError extends DatabaseError {
@@ -243,11 +244,40 @@ const releaseTables = async (session: Session, where: string): Promise<void> => 
   }
 };
 
+const assertNothingForeign = async (session: Session, where: string): Promise<void> => {
+  const names = (await session(foreignObjects.text)).map((row) => foreignObjects.row.parse(row).name);
+  if (names.length > 0)
+    throw new SchemaError(
+      `${where}: removing the schema fenceline would also delete ${names.join(", ")}: move or drop these objects first`,
+    );
+};
+
+/** Roles are server-wide, and dropping one also deletes its memberships. A login role is in use outside the guard. */
+const dropRoles = async (session: Session): Promise<void> => {
+  const unused = await session(sql`select rolname as name from pg_roles
+    where to_jsonb(rolname::text) <@ ${JSON.stringify(roleNames)}::jsonb and not rolcanlogin
+      and not exists (select from pg_shdepend d where d.refobjid = to_regrole('fenceline_owner')::oid and d.deptype = 'o'
+        and d.dbid <> (select oid from pg_database where datname = current_database()))`);
+  for (const statement of [
+    // Remaining privileges of the prober role would prevent dropping it.
+    "if to_regrole('fenceline_prober') is not null then drop owned by fenceline_prober; end if;",
+    ...roleNames
+      .filter((role) => unused.some((row) => row["name"] === role))
+      .toReversed()
+      .map((role) => `drop role ${role};`),
+  ])
+    await session(`do $do$ begin
+      ${statement}
+    exception when dependent_objects_still_exist or insufficient_privilege or undefined_object then null;
+    end $do$`);
+};
+
 /**
  * Drops the schema, its triggers, and roles that no other database on the server uses. High-water marks are lost.
  * Returns false if a superuser owns the schema and the caller is not one: then only the caller's tables are unguarded.
+ * @throws SchemaError before any change if objects that are not the guard's would be deleted.
  */
-export const removeSchema = (database: Database): Promise<boolean> =>
+export const removeSchema = (database: Database, { keepRoles = false } = {}): Promise<boolean> =>
   database.session(
     async (session) => {
       await session("begin");
@@ -259,18 +289,11 @@ export const removeSchema = (database: Database): Promise<boolean> =>
         await session("commit");
         return false;
       }
+      await assertNothingForeign(session, database.where);
       await session(dropDdlGuard);
       // Dropping the functions cascades to every trigger that calls them.
       await session("drop schema if exists fenceline cascade");
-      for (const statement of [
-        // Remaining privileges of the prober role would prevent dropping it.
-        "if to_regrole('fenceline_prober') is not null then drop owned by fenceline_prober; end if;",
-        ...roleNames.toReversed().map((role) => `drop role if exists ${role};`),
-      ])
-        await session(`do $do$ begin
-        ${statement}
-      exception when dependent_objects_still_exist or insufficient_privilege then null;
-      end $do$`);
+      if (!keepRoles) await dropRoles(session);
       await session("commit");
       return true;
     },

@@ -11,6 +11,7 @@ import {
 } from "../../postgres/locks.ts";
 import { AdministratorNeeded, migrate } from "../../postgres/schema.ts";
 import { type BypassKind, findBypasses } from "../../postgres/statements/bypasses.ts";
+import { conflictingTriggers } from "../../postgres/statements/foreign-objects.ts";
 import { grantIssuer, isIssuer } from "../../postgres/statements/grant-issuer.ts";
 import {
   configure,
@@ -107,6 +108,21 @@ export const checkTables = async (
   }
 };
 
+/** Guarding or unguarding would replace or drop a trigger by its name. */
+const checkTriggerNames = async (
+  transaction: GuardTransaction,
+  tables: readonly TableName[],
+): Promise<void> => {
+  for (const table of tables) {
+    const [found] = await transaction.run(conflictingTriggers(table));
+    if (found !== undefined)
+      throw new DatabaseError(
+        "refused",
+        `${transaction.where}: the trigger ${found.name} is not the guard's, but has one of its names: rename it first`,
+      );
+  }
+};
+
 /** Applies the settings that differ. Returns the resulting ones. */
 const applySettings = async (transaction: GuardTransaction, resource: string, change: GuardChange) => {
   const [row] = await transaction.run(setting(resource));
@@ -136,6 +152,7 @@ export const guardTables = (
   let repairs: string[] | undefined;
   return transact(database, options, async (transaction) => {
     const version = await readSchemaVersion(transaction);
+    await checkTriggerNames(transaction, change.tables);
     for (const table of change.tables) await runOnTable(transaction, table, registerTable(table, resource));
     for (const table of change.tables)
       if (table.keyColumn || (table.keyColumn === null && version >= 5))
@@ -182,6 +199,7 @@ export const unguardTables = (
   options: GuardChangeOptions,
 ): Promise<void> =>
   transact(database, options, async (transaction) => {
+    await checkTriggerNames(transaction, tables);
     for (const table of tables) await transaction.take(tableLock(tableText(table), "access exclusive"));
     for (const table of tables) await runOnTable(transaction, table, unguardTable(table));
   });

@@ -288,6 +288,20 @@ export const verify = async (flags: GuardFlags, deps: CliDeps): Promise<number> 
   return reports.every(isFenced) ? 0 : 1;
 };
 
+/** `--resource` does not narrow `--all`, so the command must not delete more than it names. */
+const mustBeOnlyResource = async (database: Database, resource: string): Promise<void> => {
+  const guarded = await database.run(guardedResources).catch((error: unknown) => {
+    if (error instanceof DatabaseError && error.sqlstate === undefinedTable) return [];
+    throw error;
+  });
+  const others = guarded.map((row) => row.resource).filter((one) => one !== resource);
+  if (others.length > 0)
+    throw new CliError(
+      "usage",
+      `${database.where}: --all would also remove the guards of ${others.join(", ")}: use --table to unguard ${resource}, or omit --resource to remove everything`,
+    );
+};
+
 /** Removes the guard from tables. `--all` removes the whole schema, including the high-water marks. */
 export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
   const tables = parseTables(flags);
@@ -298,6 +312,7 @@ export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> =>
     );
   await withDatabase(flags, deps, async (database) => {
     if (flags.all === true) {
+      if (flags.resource !== undefined) await mustBeOnlyResource(database, flags.resource);
       printLine(
         deps,
         (await removeSchema(database))
