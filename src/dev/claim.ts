@@ -19,7 +19,7 @@ const createDirectory = (directory: string): void => {
   mkdirSync(directory, { mode: 0o700 });
 };
 
-/** Creates and locks the directory. A lock left by a dead process is replaced. */
+/** Creates and locks the directory. A lock left by a dead process is replaced. @throws if `pid` is not a lock. */
 export const lockDirectory = (directory: string): DirectoryLock => {
   try {
     createDirectory(path.resolve(directory));
@@ -40,6 +40,8 @@ export const lockDirectory = (directory: string): DirectoryLock => {
       }
       // The file may have been removed in the meantime.
       const other = Number(readOptionalFile(file) ?? "");
+      if (!Number.isInteger(other))
+        throw new Error(`${file} was not written by fenceline dev: move it, or use another directory`);
       if (other === process.pid) return { ownerPid: undefined, end: () => rmSync(file, { force: true }) };
       if (other > 0 && isAlive(other)) return { ownerPid: other, end: () => {} };
       rmSync(file, { force: true });

@@ -5,17 +5,21 @@ import { type BoundarySpec, parseBoundary } from "../api/boundary-spec.ts";
 import type { DatabaseLogin } from "../api/database-login.ts";
 import { systemNamespace } from "../api/names.ts";
 import type { RunningDriver } from "../boundary/definition.ts";
+import { guardTables, unguardTables } from "../boundary/postgres/install.ts";
+import { completePolicy } from "../boundary/postgres/policy.ts";
 import { messageOf } from "../core/message.ts";
 import { readCredential } from "../kube/database-login.ts";
 import { keyOf } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
 import { type Database, describeAddress } from "../postgres/database.ts";
 import { DatabaseError } from "../postgres/errors.ts";
-import { removeSchema } from "../postgres/schema.ts";
+import { removeSchema, SchemaError } from "../postgres/schema.ts";
 import { sql } from "../postgres/sql.ts";
+import { type TableName, tableText } from "../postgres/statements/guard.ts";
 import { parseLogin } from "../postgres/url.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { withLogin } from "./database.ts";
+import { type ExistingGuard, hasSchema, readGuard } from "./guards.ts";
 
 export interface DatabaseUse {
   where: string;
@@ -45,64 +49,51 @@ export const listDatabaseUses = async (
   return uses;
 };
 
-const defaultPolicy = { connectionTokens: "false", roles: "{}", enforcement: "Enforce" };
+const holds = async (database: Database, condition: string): Promise<boolean> =>
+  (await database.run({ text: `select where ${condition}`, row: z.unknown() })).length > 0;
 
-/** The settings are PostgreSQL literals. Schemas before version 5 have none. */
-const readPolicies = async (database: Database): Promise<Map<string, typeof defaultPolicy>> => {
-  const table = await database.run({
-    text: "select where to_regclass('fenceline.policy') is not null",
-    row: z.unknown(),
-  });
-  if (table.length === 0) return new Map();
-  const rows = await database.run({
-    text: `select resource, connection_tokens::text as "connectionTokens", roles::text, enforcement from fenceline.policy`,
-    row: z.object({
-      resource: z.string(),
-      connectionTokens: z.string(),
-      roles: z.string(),
-      enforcement: z.string(),
-    }),
-  });
-  return new Map(rows.map(({ resource, ...policy }) => [resource, policy]));
-};
+/** True without the schema: the role that installs it also owns the marks. */
+const canReleaseMarks = (database: Database): Promise<boolean> =>
+  holds(
+    database,
+    `not exists (select from pg_class where relnamespace = to_regnamespace('fenceline') and relname = 'mark'
+      and not has_table_privilege(oid, 'UPDATE'))`,
+  );
 
-/** Undefined if the schema is not installed. */
-const readGuards = async (database: Database) => {
-  const schema = await database.run({
-    text: "select from pg_namespace where nspname = 'fenceline'",
-    row: z.unknown(),
-  });
-  if (schema.length === 0) return undefined;
-  const policies = await readPolicies(database);
-  const guards = await database.run({
-    text: `select resource, issuer, mode, advance,
-      array(select relid::text from fenceline.guarded g where g.resource = m.resource) as tables from fenceline.mark m`,
-    row: z.object({
-      resource: z.string(),
-      issuer: z.string().nullable(),
-      mode: z.string(),
-      advance: z.string(),
-      tables: z.array(z.string()),
-    }),
-  });
-  return guards.map((guard) => ({ ...guard, policy: policies.get(guard.resource) ?? defaultPolicy }));
-};
-
-/** Undefined if the schema is not installed. */
-const canReleaseMarks = async (database: Database): Promise<boolean | undefined> => {
-  const [found] = await database.run({
-    text: `select has_table_privilege(oid, 'UPDATE') as allowed from pg_class
-      where relnamespace = to_regnamespace('fenceline') and relname = 'mark'`,
-    row: z.object({ allowed: z.boolean() }),
-  });
-  return found?.allowed;
-};
-
-interface RecordedDatabase extends DatabaseUse {
-  before: Awaited<ReturnType<typeof readGuards>>;
+/** A database as it was before this run first used it. */
+interface RecordedDatabase {
+  hadSchema: boolean;
+  hadRoles: boolean;
+  /** By URL. */
+  logins: Map<string, DatabaseUse & { releases: boolean }>;
+  /** The guard of each resource that this run manages, and the login that can change it. */
+  guards: Map<string, { login: DatabaseLogin; before: ExistingGuard | undefined }>;
+  warned: boolean;
 }
 
-const lockMs = 5_000;
+const toSettings = ({ issuer: _, ...settings }: ExistingGuard) => settings;
+
+/** Undoes this run's changes to one guard. */
+const restoreGuard = async (
+  database: Database,
+  resource: string,
+  now: ExistingGuard,
+  before?: ExistingGuard,
+) => {
+  const wanted = toSettings(before ?? { ...now, ...completePolicy({}), tables: [] });
+  if (isDeepStrictEqual(toSettings(now), wanted)) return;
+  const isIn = (tables: ExistingGuard["tables"], table: TableName) =>
+    tables.some((one) => tableText(one) === tableText(table));
+  await unguardTables(
+    database,
+    now.tables.filter((table) => !isIn(wanted.tables, table)),
+    {},
+  );
+  await guardTables(database, resource, {
+    ...wanted,
+    tables: wanted.tables.filter((table) => isIn(now.tables, table)),
+  });
+};
 
 /** `issuer` identifies this run; `exempt` selects databases that are kept as they are or discarded as a whole. */
 export const makeCleanup = (deps: {
@@ -110,95 +101,103 @@ export const makeCleanup = (deps: {
   clock: Clock;
   issuer: string;
   exempt: (where: string) => boolean;
+  warn: (text: string) => void;
 }) => {
-  const { client, clock, issuer, exempt } = deps;
+  const { client, clock, issuer, exempt, warn } = deps;
   const recorded = new Map<string, RecordedDatabase>();
-  const managed = new Set<string>();
-  const releasable = new Set<string>();
 
   // High-water marks are never lowered. Without an issuer, the next run or a cluster continues above them.
   const releaseMarks = [
     sql`update fenceline.mark set issuer = null, home = null where issuer = ${issuer}`,
     sql`delete from fenceline.sequence where issuer = ${issuer}`,
   ].join("; ");
+  const manualRelease = `To let a cluster or another fenceline dev grant tokens, run there as an administrator: ${releaseMarks}`;
 
-  const describeRepair = ({ installs }: RecordedDatabase): string =>
-    installs
-      ? "run fenceline guard remove there as an administrator"
-      : `pass an administrator's URL with --database-url-file next time. To let a cluster or another fenceline dev grant tokens, run there as an administrator: ${releaseMarks}`;
-
-  const record = async (use: DatabaseUse): Promise<void> => {
+  const recordLogin = async (use: DatabaseUse): Promise<void> => {
     if (exempt(use.where)) return;
-    const before = recorded.has(use.where) ? undefined : await withLogin(use.login, clock, readGuards);
-    // A concurrent call may have finished first, and the guard may have been installed since.
-    const first = recorded.get(use.where) ?? { ...use, before };
-    recorded.set(
-      use.where,
-      first.installs || (releasable.has(use.where) && !use.installs) ? first : { ...first, ...use },
-    );
-  };
-
-  /** Explains why a guard that these logins do not install could not be released on exit. */
-  const findObstacle = async (uses: readonly DatabaseUse[]): Promise<string | undefined> => {
-    for (const { where, login } of uses) {
-      if (exempt(where) || releasable.has(where)) continue;
-      if (uses.some((use) => use.installs && use.where === where)) continue;
-      const allowed = await withLogin(recorded.get(where)?.login ?? login, clock, canReleaseMarks);
-      if (allowed === false)
-        return `${where}: the database role cannot release the guard on exit, so a cluster would get IssuerMismatch: pass --database-url-file with an administrator's URL for the same host, port and database`;
-      if (allowed) releasable.add(where);
-    }
-    return undefined;
-  };
-
-  const restore = async (database: Database, { before, installs }: RecordedDatabase): Promise<void> => {
-    const now = await readGuards(database);
-    if (now === undefined) return;
-    if (
-      before === undefined &&
-      installs &&
-      now.every((guard) => guard.issuer === null || guard.issuer === issuer)
-    ) {
-      await removeSchema(database);
+    const known = recorded.get(use.where)?.logins.get(use.login.url);
+    if (known !== undefined) {
+      known.installs ||= use.installs;
       return;
     }
-    const run = (text: string) => database.run({ text, row: z.unknown() }, { lockMs });
-    const ours = now.filter(
-      (guard) => guard.issuer === issuer || (guard.issuer === null && managed.has(guard.resource)),
-    );
-    const previous = new Map(before?.map((guard) => [guard.resource, guard]));
-    for (const { resource, tables, mode, advance, policy } of ours.filter((guard) =>
-      managed.has(guard.resource),
-    )) {
-      const old = previous.get(resource);
-      for (const table of tables)
-        if (old?.tables.includes(table) !== true)
-          await run(sql`select fenceline.unguard(${table}::oid::regclass)`);
-      const { connectionTokens, roles, enforcement } = old?.policy ?? defaultPolicy;
-      // Connection tokens restrict the mode, so they are off while it changes. They also have their own trigger.
-      if (!isDeepStrictEqual(policy, { connectionTokens, roles, enforcement }))
-        await run(sql`select fenceline.configure_policy(${resource}, false);
-          select fenceline.configure(${resource}, ${old?.mode ?? mode}, ${old?.advance ?? advance});
-          select fenceline.configure_policy(${resource}, ${connectionTokens}, ${roles}, ${enforcement});
-          select fenceline.guard(g.relid, g.resource) from fenceline.guarded g join pg_class c on c.oid = g.relid
-            where g.resource = ${resource}`);
-      else if (old !== undefined)
-        await run(sql`select fenceline.configure(${resource}, ${old.mode}, ${old.advance})`);
+    await withLogin(use.login, clock, async (database) => {
+      const hadSchema = await hasSchema(database);
+      const hadRoles = await holds(
+        database,
+        "exists (select from pg_roles where starts_with(rolname, 'fenceline_'))",
+      );
+      const releases = await canReleaseMarks(database);
+      // A concurrent call may have finished first, and the guard may have been installed since.
+      const entry = recorded.get(use.where) ?? {
+        hadSchema,
+        hadRoles,
+        logins: new Map(),
+        guards: new Map(),
+        warned: false,
+      };
+      entry.logins.set(use.login.url, { ...use, releases });
+      recorded.set(use.where, entry);
+    });
+  };
+
+  /** Records the databases, and warns about each guard that cannot be released. @throws DatabaseError */
+  const record = async (uses: readonly DatabaseUse[]): Promise<void> => {
+    for (const use of uses) await recordLogin(use);
+    for (const [where, entry] of recorded) {
+      if (entry.warned || [...entry.logins.values()].some(({ releases }) => releases)) continue;
+      entry.warned = true;
+      warn(
+        `${where}: the database role cannot release the guard on exit, so a cluster would get IssuerMismatch: pass --database-url-file with an administrator's URL for the same host, port and database`,
+      );
     }
-    if (ours.length > 0) await run(releaseMarks);
+  };
+
+  const recordGuard = async ({ where, login }: DatabaseUse, resource: string): Promise<void> => {
+    const guards = recorded.get(where)?.guards;
+    if (guards === undefined || guards.has(resource)) return;
+    const before = await withLogin(login, clock, (database) => readGuard(database, resource));
+    if (!guards.has(resource)) guards.set(resource, { login, before });
+  };
+
+  /** Returns false if something else has started to use the schema. */
+  const removeUnusedSchema = async (database: Database, keepRoles: boolean): Promise<boolean> => {
+    const isShared = sql`exists (select from fenceline.guarded g join pg_class c on c.oid = g.relid)
+      or exists (select from fenceline.mark where issuer <> ${issuer})
+      or exists (select from fenceline.sequence where issuer <> ${issuer})`;
+    if (await holds(database, isShared)) return false;
+    return removeSchema(database, { keepRoles }).catch((error: unknown) => {
+      if (!(error instanceof SchemaError)) throw error;
+      warn(error.message);
+      return false;
+    });
+  };
+
+  const restore = async (
+    where: string,
+    { hadSchema, hadRoles, logins, guards }: RecordedDatabase,
+  ): Promise<void> => {
+    for (const [resource, { login, before }] of guards)
+      await withLogin(login, clock, async (database) => {
+        const now = await readGuard(database, resource);
+        if (now !== undefined && (now.issuer ?? issuer) === issuer)
+          await restoreGuard(database, resource, now, before);
+      });
+    const rank = (use: { installs: boolean; releases: boolean }) =>
+      2 * Number(use.releases) + Number(use.installs);
+    const [use] = [...logins.values()].toSorted((a, b) => rank(b) - rank(a));
+    if (use === undefined) return;
+    await withLogin(use.login, clock, async (database) => {
+      if (!(await hasSchema(database))) return;
+      if (await canReleaseMarks(database)) {
+        if (hadSchema || !use.installs || !(await removeUnusedSchema(database, hadRoles)))
+          await database.run({ text: releaseMarks, row: z.unknown() }, { lockMs: 5_000 });
+      } else if (await holds(database, sql`exists (select from fenceline.mark where issuer = ${issuer})`))
+        warn(`${where}: the guard was not released. ${manualRelease}`);
+    });
   };
 
   return {
     record,
-
-    /** @throws if a guard could not be released on exit. An unreachable database is checked on first use. */
-    async assertRestorable(uses: readonly DatabaseUse[]): Promise<void> {
-      const obstacle = await findObstacle(uses).catch((error: unknown) => {
-        if (!(error instanceof DatabaseError)) throw error;
-        return undefined;
-      });
-      if (obstacle !== undefined) throw new Error(obstacle);
-    },
 
     /** Keeps the driver away from a database until its state is recorded. */
     wrap: (real: RunningDriver): RunningDriver => ({
@@ -210,12 +209,8 @@ export const makeCleanup = (deps: {
             resource.namespace,
             parseBoundary(resource.boundary.text),
           );
-          const message = await findObstacle(uses);
-          if (message !== undefined) return { kind: "unready", reason: "BoundaryUnreachable", message };
-          for (const use of uses) {
-            await record(use);
-            if (use.installs) managed.add(keyOf(resource));
-          }
+          await record(uses);
+          for (const use of uses) if (use.installs) await recordGuard(use, keyOf(resource));
         } catch (error) {
           if (!(error instanceof DatabaseError)) throw error;
           return { kind: "unready", reason: "BoundaryUnreachable", message: error.message };
@@ -227,10 +222,12 @@ export const makeCleanup = (deps: {
     /** @throws if a database could not be restored, after trying all the others. */
     async restoreAll(): Promise<void> {
       const failures: string[] = [];
-      for (const entry of [...recorded.values()].toReversed())
-        await withLogin(entry.login, clock, (database) => restore(database, entry)).catch((error: unknown) =>
-          failures.push(`${messageOf(error)}; ${describeRepair(entry)}`),
-        );
+      for (const [where, entry] of [...recorded].toReversed())
+        await restore(where, entry).catch((error: unknown) => {
+          const unguard =
+            entry.guards.size > 0 ? "; unguard this run's tables with fenceline guard remove --table" : "";
+          failures.push(`${messageOf(error)}${unguard}. ${manualRelease}`);
+        });
       if (failures.length > 0) throw new Error(`database cleanup failed: ${failures.join("; ")}`);
     },
   };

@@ -214,7 +214,11 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
       random,
       process,
     };
-    const dev = await runServer({ ...options, onEvent: json ? line : print });
+    const dev = await runServer({
+      ...options,
+      onEvent: json ? line : print,
+      onWarning: (text) => deps.stderr.write(`fenceline: warning: ${printable(text)}\n`),
+    });
     const rest = cleanup.move();
     dev.onStop("database", 10_000, () => rest.disposeAsync());
     // A signal arrived before the server installed its own handlers.

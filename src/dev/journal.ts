@@ -23,6 +23,8 @@ export interface Journal {
 /** The file is compacted on startup. */
 const fileName = "state.jsonl";
 
+const linePrefix = '{"revision":';
+
 const readLines = (file: string): Line[] => {
   let text: string;
   try {
@@ -33,7 +35,15 @@ const readLines = (file: string): Line[] => {
   }
   // Drop a partial last line from a killed process. That write was never acknowledged.
   const whole = text.slice(0, text.lastIndexOf("\n") + 1).split("\n");
-  return whole.filter((line) => line !== "").map((line) => JSON.parse(line) as Line);
+  const lines = whole.filter((line) => line !== "");
+  // Compaction would discard the contents of another program's file.
+  if (
+    lines.length === 0
+      ? !linePrefix.startsWith(text.slice(0, linePrefix.length))
+      : lines.some((line) => !line.startsWith(linePrefix))
+  )
+    throw new Error("it is damaged, or was not written by fenceline dev");
+  return lines.map((line) => JSON.parse(line) as Line);
 };
 
 const lockJournal = (folder: string): DirectoryLock => {

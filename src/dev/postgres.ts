@@ -109,9 +109,19 @@ const prefix = "fenceline-dev-postgres-";
 const sweep = (): void => {
   for (const name of readdirSync(tmpdir()).filter((one) => one.startsWith(prefix))) {
     const left = path.join(tmpdir(), name);
+    // A `--keep` directory also has a pid file.
+    if (name.length !== prefix.length + 6 || existsSync(path.join(left, "state.jsonl"))) continue;
     const pid = Number(readOptionalFile(path.join(left, "pid")) ?? "");
     if (pid > 0 && !isAlive(pid)) rmSync(left, { recursive: true, force: true, maxRetries: 5 });
   }
+};
+
+/** The password file is written last, and only by `fenceline dev`. */
+const assertOwnData = (data: string): void => {
+  if (existsSync(data) && readdirSync(data).length > 0 && !existsSync(path.join(data, "password")))
+    throw new Error(
+      `${data} was not created by fenceline dev, or is incomplete: move it, or pass another directory to --keep`,
+    );
 };
 
 /**
@@ -132,6 +142,7 @@ export const startPostgres = async (deps: {
   const { clock, random, signal } = deps;
   const owner = resolveServerUser();
   const kept = deps.keep === undefined ? undefined : path.join(deps.keep, "postgres");
+  if (kept !== undefined) assertOwnData(kept);
   const major = kept === undefined ? undefined : readOptionalFile(path.join(kept, "PG_VERSION"))?.trim();
   const installed = findPrograms(deps.folders, owner, major);
   const source = installed?.folder ?? deps.from.map(findPackage).find((found) => found !== undefined);

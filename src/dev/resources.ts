@@ -10,7 +10,8 @@ import { fencedResourceKind, fencedTaskKind, namespaceKind, secretKind } from ".
 import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
-import { renderLoginSecret } from "./database.ts";
+import { renderLoginSecret, withLogin } from "./database.ts";
+import { type ExistingGuard, readGuard } from "./guards.ts";
 import { fieldError, type Manifest } from "./manifests.ts";
 import { messageOf } from "../core/message.ts";
 
@@ -18,7 +19,7 @@ export interface DevResources {
   /** Updates Secrets restored by `--keep`, which still contain the previous run's database URL. */
   refreshLogins(): Promise<void>;
   ensureNamespace(name: string): Promise<void>;
-  /** Creates an undeclared resource, with keys if `resource` has one, and waits until it is ready. */
+  /** Creates an undeclared resource and waits until it is ready. */
   ensure(resource: LockName): Promise<void>;
   /** Creates an undeclared task for the resource of the same name. */
   ensureTask(task: ResourceName): Promise<void>;
@@ -111,7 +112,7 @@ export const makeDevResources = (deps: {
   connectionTokens?: boolean;
   profiles?: CustomProfiles;
 }): DevResources => {
-  const { client, clock, leaseSeconds, database, keyColumn = "id", connectionTokens } = deps;
+  const { client, clock, leaseSeconds, database, keyColumn = "id", connectionTokens = false } = deps;
 
   const ensureNamespace = async (name: string): Promise<void> =>
     check(await client.create(namespaceKind, { metadata: { name } }), `namespace ${name}`);
@@ -134,20 +135,34 @@ export const makeDevResources = (deps: {
       );
   };
 
-  /** The spec of an undeclared resource, which guards the table of the same name. */
-  const undeclared = ({ name, key }: LockName) => {
+  /** The guard of an undeclared resource: the one that it has, or else a new one on the table of the same name. */
+  const chooseGuard = async (resource: LockName): Promise<Omit<ExistingGuard, "issuer">> => {
+    const existing = database && (await withLogin(database, clock, (one) => readGuard(one, keyOf(resource))));
+    if (existing !== undefined && existing.tables.length > 0) return existing;
+    const name = resource.name.slice(0, maxTableNameLength);
+    const tables = [{ schema: "public", name, keyColumn: resource.key === undefined ? null : keyColumn }];
+    return { mode: "Hold", advance: "OnGrant", connectionTokens, roles: [], enforcement: "Enforce", tables };
+  };
+
+  const buildUndeclaredSpec = async (resource: LockName) => {
+    const guard = await chooseGuard(resource);
     const login = { name: "fenceline-dev-database" };
-    const managed = database === undefined ? {} : { manage: true, adminSecretRef: login };
     const postgresql = {
       secretRef: login,
-      ...managed,
-      ...(connectionTokens && { connectionTokens }),
-      tables: [{ name: name.slice(0, maxTableNameLength), ...(key !== undefined && { keyColumn }) }],
+      ...(database !== undefined && { manage: true, adminSecretRef: login }),
+      mode: guard.mode,
+      ...(guard.connectionTokens && { connectionTokens: true }),
+      ...(guard.roles.length > 0 && { roles: guard.roles }),
+      ...(guard.enforcement === "Audit" && { enforcement: guard.enforcement }),
+      tables: guard.tables.map(({ keyColumn, ...table }) => ({
+        ...table,
+        ...(keyColumn !== null && { keyColumn }),
+      })),
     };
     return {
       lease: { durationSeconds: leaseSeconds },
-      boundary: { type: "PostgreSQL", postgresql },
-      ...(key !== undefined && { keys: {} }),
+      boundary: { type: "PostgreSQL", advance: guard.advance, postgresql },
+      ...(guard.tables.some((table) => table.keyColumn !== null) && { keys: {} }),
     };
   };
 
@@ -210,7 +225,7 @@ export const makeDevResources = (deps: {
       return;
     }
     await ensureNamespace(resource.namespace);
-    await applyResource(resource, { spec: undeclared(resource) });
+    await applyResource(resource, { spec: await buildUndeclaredSpec(resource) });
     const until = clock.mono() + readyTimeoutMs;
     for (;;) {
       const made = await client.get(fencedResourceKind, resource);

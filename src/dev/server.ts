@@ -2,7 +2,6 @@
  * The development server: the production coordinator and controller with an in-memory API server, in one process on
  * 127.0.0.1.
  */
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { stringify } from "yaml";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
@@ -15,6 +14,7 @@ import { clusterIdentity } from "../kube/cluster-identity.ts";
 import { fencedResourceKind, secretKind } from "../kube/kinds.ts";
 import { keyOf, type ResourceName } from "../kube/leases.ts";
 import type { KubeClient } from "../kube/types.ts";
+import { DatabaseError } from "../postgres/errors.ts";
 import type { Clock, Random } from "../runtime/clock.ts";
 import { devFile, type DevServer } from "../runtime/dev-server.ts";
 import type { ProcessLike } from "../runtime/lifecycle.ts";
@@ -22,6 +22,7 @@ import { formatMicroTime } from "../runtime/microtime.ts";
 import { serve, type Serving } from "../server/serve.ts";
 import { addKubeRoutes } from "./api-server.ts";
 import { listDatabaseUses, makeCleanup } from "./cleanup.ts";
+import { writeConnectionFiles } from "./connection-files.ts";
 import { type DevDatabase, renderLoginFiles, renderLoginSecret } from "./database.ts";
 import { openDevEffects } from "./effects.ts";
 import { addFaults, type Faults } from "./faults.ts";
@@ -55,6 +56,8 @@ export interface DevServerOptions {
   process: ProcessLike & { readonly pid: number };
   /** Called for each recorded event. */
   onEvent?: (event: DevEvent) => void;
+  /** Called if a database cannot be left as it was found. */
+  onWarning?: (text: string) => void;
 }
 
 /** An event of the controller, as `kubectl get events` would show it. */
@@ -194,6 +197,7 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     clock,
     issuer: await clusterIdentity(client),
     exempt: (where) => options.keep !== undefined || (own?.embedded === true && where === own.where),
+    warn: (text) => options.onWarning?.(text),
   });
   // Not an AsyncDisposableStack: the test kit also runs on Node 22, which has none.
   await using startup = {
@@ -202,8 +206,11 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
       if (!this.complete) await cleanup.restoreAll();
     },
   };
-  if (own !== undefined) await cleanup.record({ ...own, installs: true });
-  await cleanup.assertRestorable(uses.flat());
+  if (own !== undefined) await cleanup.record([{ ...own, installs: true }]);
+  await cleanup.record(uses.flat()).catch((error: unknown) => {
+    // An unreachable database is recorded on first use.
+    if (!(error instanceof DatabaseError)) throw error;
+  });
   const scratch = makeScratch();
   const effects = await openDevEffects({
     database,
@@ -301,8 +308,14 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     // Written last: its presence signals that the other files exist.
     [devFile(folder), `${JSON.stringify(found, undefined, 2)}\n`],
   ];
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
-  for (const [file, text] of files) writeFileSync(file, text, { mode: 0o600 });
+  serving.onStop("effects", 1_000, () => effects.close());
+  let removeFiles: () => void;
+  try {
+    removeFiles = writeConnectionFiles(folder, files);
+  } catch (error) {
+    await serving.stop();
+    throw error;
+  }
 
   const ending = new AbortController();
   void (async () => {
@@ -311,12 +324,11 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
       await clock.sleep(eventTtlMs / 6, ending.signal).catch(() => {});
     }
   })();
-  serving.onStop("effects", 1_000, () => effects.close());
   startup.complete = true;
   serving.onStop("databases", 60_000, () => cleanup.restoreAll());
   serving.onStop("files", 1_000, () => {
     ending.abort();
-    for (const [file] of files) rmSync(file, { force: true });
+    removeFiles();
   });
   return {
     found,

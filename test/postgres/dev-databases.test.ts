@@ -4,7 +4,7 @@ import path from "node:path";
 import { afterEach, beforeEach, expect, inject, test } from "vitest";
 import { startServer } from "../harness/postgres-servers/server.ts";
 import { makeHome, startDev } from "../support/postgres/dev.ts";
-import { killAllRuns, fenceline } from "../unit/cli/fenceline.ts";
+import { killAllRuns } from "../unit/cli/fenceline.ts";
 import { cli } from "../unit/cli/in-process.ts";
 
 const timeout = 120_000;
@@ -95,7 +95,7 @@ test("restores the enforcement and connection tokens of an existing guard", { ti
   expect(await listTriggers()).toEqual(before);
 });
 
-test("does not start without a database role that can release the guard", { timeout }, async () => {
+test("starts with an issuer-only role, and prints the SQL that releases the guard", { timeout }, async () => {
   await using server = await startServer(inject("postgres"));
   const query = (text: string) => server.admin((client) => client.query(text), "postgres");
   await query("create table orders (id int)");
@@ -109,10 +109,16 @@ test("does not start without a database role that can release the guard", { time
   );
   const flags = ["-n", "shop", "-f", "-"];
 
-  const rejected = fenceline(["dev", ...flags], { HOME: home }, ["env"]);
-  rejected.child.stdin?.end(manifest);
-  expect(await rejected.ended).toBe(1);
-  expect(rejected.stderr()).toMatch(/cannot release the guard.*--database-url-file/);
+  const warned = await startDev(
+    home,
+    flags,
+    manifest,
+    expect.stringMatching(/warning: .*cannot release the guard.*--database-url-file/),
+  );
+  await (await warned.acquire("shop/orders")).release();
+  await warned[Symbol.asyncDispose]();
+  const [, release = ""] = /was not released.* as an administrator: (.*)\n$/.exec(warned.run.stderr()) ?? [];
+  await query(release);
   expect((await query("select issuer from fenceline.mark")).rows).toEqual([{ issuer: null }]);
 
   const urlFile = path.join(home, "admin.url");

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, inject, test } from "vitest";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { startDevGateway } from "../support/gateway/dev.ts";
 import { startUpstream } from "../support/gateway/upstream.ts";
+import { startDev } from "../support/postgres/dev.ts";
 import { killAllRuns, fenceline } from "../unit/cli/fenceline.ts";
 
 let server: PostgresServer;
@@ -37,6 +38,23 @@ test("guards a table during each run and removes the guard on exit", async () =>
     await query("update orders set state = 'mine'");
   }
 }, 150_000);
+
+test("keeps roles that an administrator created before the run", async () => {
+  const query = (text: string) => server.admin((client) => client.query(text));
+  await query(
+    "create role fenceline_worker; create role app in role fenceline_worker; create table items (id int)",
+  );
+  const urlFile = path.join(home, "url");
+  await writeFile(urlFile, server.url("postgres", "postgres"));
+  {
+    await using dev = await startDev(home, ["--database-url-file", urlFile]);
+    await (await dev.acquire("shop/items")).release();
+  }
+  const { rows } = await query(
+    "select to_regnamespace('fenceline') as schema, pg_has_role('app', 'fenceline_worker', 'member') as member",
+  );
+  expect(rows).toEqual([{ schema: null, member: true }]);
+}, 120_000);
 
 test("stores the gateway's ledger in the database until exit", async () => {
   const schemas = "select to_regnamespace('fenceline') is not null as there";

@@ -72,5 +72,6 @@ it("reports the required version when no suitable server is found", async () => 
   const keep = path.join(directory, "kept");
   await mkdir(path.join(keep, "postgres"), { recursive: true });
   await writeFile(path.join(keep, "postgres/PG_VERSION"), "16\n");
+  await writeFile(path.join(keep, "postgres/password"), "secret");
   await expect(start([installed], [directory], keep)).rejects.toThrow(/^PostgreSQL 16 not found/);
 });

@@ -1,0 +1,182 @@
+/** `fenceline dev` on a database that has guards, roles or data of others. */
+import { afterAll, beforeAll, expect, inject, test } from "vitest";
+import { acquire, connect } from "../../src/client/holding.ts";
+import { withLogin } from "../../src/dev/database.ts";
+import { readManifests } from "../../src/dev/manifests.ts";
+import { runServer } from "../../src/dev/server.ts";
+import { migrate } from "../../src/postgres/schema.ts";
+import { systemClock as clock, systemRandom as random } from "../../src/runtime/clock.ts";
+import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
+import { makeHome } from "../support/postgres/dev.ts";
+import { writeFile } from "node:fs/promises";
+import path from "node:path";
+
+let server: PostgresServer;
+let databases = 0;
+beforeAll(async () => {
+  server = await startServer(inject("postgres"));
+  await server.admin((client) => client.query("create role job login"));
+});
+afterAll(() => server[Symbol.asyncDispose]());
+
+const guardState = `select mode, advance, (select to_jsonb(p) from fenceline.policy p where p.resource = m.resource) as policy,
+    array(select name || ' ' || coalesce(key_column, '') from fenceline.guarded order by 1) as tables,
+    array(select pg_get_triggerdef(oid) from pg_trigger order by 1) as triggers
+  from fenceline.mark m`;
+
+const createDatabase = async () => {
+  const name = `shop_${(databases += 1)}`;
+  await server.admin((client) => client.query(`create database ${name}`));
+  const query = (text: string) => server.admin((client) => client.query(text), name);
+  await query("create table orders (id int, tenant text); create table items (id int, tenant text)");
+  return {
+    query,
+    async install(text: string) {
+      await withLogin({ url: server.url("postgres", name) }, clock, (database) => migrate(database));
+      await query(text);
+    },
+    readState: async () => (await query(guardState)).rows,
+    /** Runs the server in this process. `spec` declares shop/orders. */
+    async startDev({ role = "postgres", spec }: { role?: string; spec?: object } = {}) {
+      const folder = await makeHome();
+      const file = path.join(folder, "orders.json");
+      const resource = { apiVersion: "fenceline.dev/v1alpha1", kind: "FencedResource", spec };
+      await writeFile(file, JSON.stringify({ ...resource, metadata: { namespace: "shop", name: "orders" } }));
+      const login = { url: server.url(role, name) };
+      const warnings: string[] = [];
+      const events: string[] = [];
+      const dev = await runServer({
+        folder,
+        port: 0,
+        leaseSeconds: 15,
+        database: { where: `127.0.0.1:${server.port}/${name}`, login, worker: login },
+        manifests: spec === undefined ? [] : readManifests(file).taken,
+        clock,
+        random,
+        process: { pid: process.pid, on: () => {}, exit: () => {} },
+        onEvent: ({ note }) => events.push(note),
+        onWarning: (text) => warnings.push(text),
+      });
+      const client = connect(dev.found);
+      return {
+        warnings,
+        events,
+        async use(key?: string) {
+          await (await acquire(client, "shop/orders", { waitMs: 20_000, ...(key && { key }) })).release();
+        },
+        async [Symbol.asyncDispose]() {
+          client.close();
+          await dev.stop();
+        },
+      };
+    },
+  };
+};
+
+const secretRef = { name: "db" };
+const managed = (postgresql: object) => ({
+  boundary: {
+    type: "PostgreSQL",
+    postgresql: { secretRef, adminSecretRef: secretRef, manage: true, ...postgresql },
+  },
+});
+const guardItems = "select fenceline.guard('items', 'shop/items')";
+const insertItem = "insert into items values (1)";
+
+test.for([
+  ["connection tokens and roles", "select fenceline.configure_policy('shop/orders', true, '{job}')"],
+  [
+    "mode and enforcement",
+    `select fenceline.configure('shop/orders', 'Once', 'OnFirstWrite');
+      select fenceline.configure_policy('shop/orders', enforcement => 'Audit')`,
+  ],
+  ["key columns", "select fenceline.set_key_column('items', 'tenant')", "a"],
+] as const)("an undeclared resource keeps the tables, %s of its guard", async ([, settings, key]) => {
+  const db = await createDatabase();
+  const guard = "select fenceline.guard('items', 'shop/orders')";
+  await db.install(`${guard}; ${settings}; ${guard}`);
+  const before = await db.readState();
+  {
+    await using dev = await db.startDev();
+    await dev.use(key);
+    await expect.poll(() => dev.events.join()).toContain("the guarantee is");
+    expect(await db.readState()).toEqual(before);
+  }
+  expect(await db.readState()).toEqual(before);
+});
+
+test("restores the key column that a manifest changed", async () => {
+  const db = await createDatabase();
+  await db.install(`select fenceline.guard_keys('orders', 'shop/orders', 'tenant');
+    select fenceline.configure_policy('shop/orders', roles => '{job}')`);
+  const before = await db.readState();
+  {
+    const tables = [{ name: "orders", keyColumn: "id" }];
+    await using dev = await db.startDev({ spec: { keys: {}, ...managed({ tables, roles: ["job"] }) } });
+    await dev.use("1");
+    await expect.poll(db.readState).toMatchObject([{ tables: ["public.orders id"] }]);
+  }
+  expect(await db.readState()).toEqual(before);
+});
+
+test("does not change or release the guard of another cluster", async () => {
+  const db = await createDatabase();
+  await db.install(`select fenceline.guard('items', 'shop/orders');
+    select fenceline.advance('shop/orders', 7, 'pod:a/1', 'production')`);
+  const before = await db.readState();
+  {
+    await using dev = await db.startDev({
+      spec: managed({ tables: [{ name: "orders" }], enforcement: "Audit" }),
+    });
+    await expect
+      .poll(() => dev.events.join(), { timeout: 20_000 })
+      .toContain("belongs to the cluster production");
+  }
+  expect(await db.readState()).toEqual(before);
+  expect((await db.query("select issuer, granted from fenceline.mark")).rows).toEqual([
+    { issuer: "production", granted: "7" },
+  ]);
+});
+
+test("starts and warns if --database-url-file names an issuer-only role", async () => {
+  const db = await createDatabase();
+  await db.install(
+    "select fenceline.guard('orders', 'shop/orders'); create role issuer login in role fenceline_issuer",
+  );
+  const dev = await db.startDev({ role: "issuer" });
+  await dev.use();
+  await dev[Symbol.asyncDispose]();
+  expect(dev.warnings).toEqual([
+    expect.stringContaining("cannot release the guard on exit"),
+    expect.stringContaining("the guard was not released"),
+  ]);
+});
+
+test.for([
+  ["a guard", guardItems, "select from pg_trigger where tgname = 'fenceline_statement'"],
+  [
+    "another cluster's sequence",
+    "select fenceline.sequence_open('shop/other', 7, 'production')",
+    "select from fenceline.sequence",
+  ],
+  ["a view of the ledger", "create view paid as select from fenceline.effect", "select 'paid'::regclass"],
+] as const)("keeps %s that was added to its schema during the run", async ([, add, find]) => {
+  const db = await createDatabase();
+  {
+    await using dev = await db.startDev();
+    await dev.use();
+    await db.query(add);
+  }
+  expect((await db.query(find)).rowCount).toBe(1);
+  await db.query("insert into orders values (1)");
+});
+
+test("keeps a guard that was installed between its start and the first use", async () => {
+  const db = await createDatabase();
+  {
+    await using dev = await db.startDev();
+    await db.install("select fenceline.guard('items', 'shop/orders')");
+    await dev.use();
+  }
+  await expect(db.query(insertItem)).rejects.toThrow("missing_fencing_token");
+});
