@@ -73,6 +73,13 @@ interface RecordedDatabase {
 
 const toSettings = ({ issuer: _, ...settings }: ExistingGuard) => settings;
 
+const isIn = (tables: readonly TableName[], table: TableName): boolean =>
+  tables.some((one) => tableText(one) === tableText(table));
+
+/** Prefers a login that can release marks, then one that installs the guard. */
+const rank = ({ installs, releases }: { installs: boolean; releases: boolean }): number =>
+  2 * Number(releases) + Number(installs);
+
 /** Undoes this run's changes to one guard. */
 const restoreGuard = async (
   database: Database,
@@ -82,8 +89,6 @@ const restoreGuard = async (
 ) => {
   const wanted = toSettings(before ?? { ...now, ...completePolicy({}), tables: [] });
   if (isDeepStrictEqual(toSettings(now), wanted)) return;
-  const isIn = (tables: ExistingGuard["tables"], table: TableName) =>
-    tables.some((one) => tableText(one) === tableText(table));
   await unguardTables(
     database,
     now.tables.filter((table) => !isIn(wanted.tables, table)),
@@ -182,8 +187,6 @@ export const makeCleanup = (deps: {
         if (now !== undefined && (now.issuer ?? issuer) === issuer)
           await restoreGuard(database, resource, now, before);
       });
-    const rank = (use: { installs: boolean; releases: boolean }) =>
-      2 * Number(use.releases) + Number(use.installs);
     const [use] = [...logins.values()].toSorted((a, b) => rank(b) - rank(a));
     if (use === undefined) return;
     await withLogin(use.login, clock, async (database) => {

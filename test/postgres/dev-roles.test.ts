@@ -8,6 +8,7 @@ import { listBinDirectories } from "../../src/dev/programs.ts";
 import { migrate } from "../../src/postgres/schema.ts";
 import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
 import { makeHome, startDev } from "../support/postgres/dev.ts";
+import { stateOf } from "../support/postgres/world.ts";
 import { killAllRuns } from "../unit/cli/fenceline.ts";
 
 afterEach(killAllRuns);
@@ -72,7 +73,8 @@ test.each(["a new database", ...Object.keys(earlierReleases)])(
         clock: systemClock,
         random: systemRandom,
       });
-      await prepare(old.url).finally(() => old.stop());
+      await using _ = { [Symbol.asyncDispose]: () => old.stop() };
+      await prepare(old.url);
     }
     await using dev = await startDev(home, ["--postgres", "--keep", keep]);
     const url = new URL(await dev.readUrl());
@@ -81,8 +83,7 @@ test.each(["a new database", ...Object.keys(earlierReleases)])(
     const stalled = await dev.acquire("shop/orders");
     expect(stalled.guarantee).toBe("Fenced");
 
-    for (const text of removals)
-      await expect(worker.query(text), text).rejects.toMatchObject({ code: "42501" });
+    for (const text of removals) expect([text, await stateOf(worker.query(text))]).toEqual([text, "42501"]);
     url.username = "postgres";
     await expect(openSession(url.href)).rejects.toThrow("password authentication failed");
     const insert = "insert into orders (state) values ('new')";
