@@ -144,3 +144,24 @@ test("effects cause no sequential scans in a long-lived session", async () => {
   await expect.poll(async () => Number((await scans()).idx_scan)).toBeGreaterThan(20);
   expect((await scans()).seq_scan).toBe(before.seq_scan);
 });
+
+test("retention removes only expired responses from a ledger with old timestamps, and no outcome", async () => {
+  await using own = await fencedDatabase(server);
+  const { resource } = await own.guarded(7);
+  await own.admin.query(`insert into fenceline.effect (resource, name, id, state, record, answer, lease_ms, created, changed, answer_until)
+    select 'other/payments', 'charge', id, state, '{}', '"receipt"', 1, '2001-01-01', '2001-01-01', until::timestamptz from (values
+      ('expired', 'succeeded', '2001-01-08'), ('open', 'unknown', '2001-01-08'), ('retained', 'succeeded', '2999-01-01')) v (id, state, until)`);
+  // One insert in ten also applies the retention.
+  await own.admin.query(
+    `select fenceline.effect_write($1, 'charge', n::text, 0, 7, 'succeeded', '{}', null, 1, '1 day') from generate_series(1, 300) n`,
+    [resource],
+  );
+  const { rows } = await own.admin.query(
+    "select id, state, answer from fenceline.effect where resource = 'other/payments' order by id",
+  );
+  expect(rows).toEqual([
+    { id: "expired", state: "succeeded", answer: null },
+    { id: "open", state: "unknown", answer: null },
+    { id: "retained", state: "succeeded", answer: "receipt" },
+  ]);
+});

@@ -3,7 +3,8 @@ import { sequenceName } from "../../../src/api/names.ts";
 import { watchHolderPods } from "../../../src/controller/resource/holder-pods.ts";
 import { keyedSafetyJump } from "../../../src/core/keyed-lease.ts";
 import type { Token } from "../../../src/core/token.ts";
-import { fencedResourceKind, fencedSequenceKind, podKind } from "../../../src/kube/kinds.ts";
+import { fencedResourceKind, fencedSequenceKind, leaseKind, podKind } from "../../../src/kube/kinds.ts";
+import { emptyLease } from "../../../src/kube/leases.ts";
 import { makeBarrier, responseLost } from "../../harness/in-memory/faults.ts";
 import { accounts, boundaryIn, makeKeyWorld } from "./world.ts";
 
@@ -152,6 +153,17 @@ describe("cleanup", () => {
     expect(await world.liveKeys()).toEqual(["held"]);
     expect([...world.databases.a.keys]).toMatchObject([["held", { token: held.token }]]);
     expect(await world.use("a")).toBeGreaterThan(first);
+  });
+
+  test("keeps another program's Lease that has the labels and annotations of a key", async () => {
+    const world = await start({ ...guarded, keys: { idleSeconds: 1, maxLive: 1 } });
+    const { metadata, spec } = emptyLease({ ...accounts, key: "a" });
+    const theirs = { ...metadata, name: "their-lock" };
+    await world.admin.create(leaseKind, { metadata: theirs, spec });
+    for (const key of ["a", "b"]) await world.use(key);
+    await world.pass(20_000);
+    expect(await world.liveKeys()).toEqual([]);
+    expect(await world.admin.get(leaseKind, theirs)).toMatchObject({ outcome: "found" });
   });
 
   test("does not shorten the wait after a force-release", async () => {
