@@ -71,8 +71,6 @@ interface RecordedDatabase {
   warned: boolean;
 }
 
-const toSettings = ({ issuer: _, ...settings }: ExistingGuard) => settings;
-
 const isIn = (tables: readonly TableName[], table: TableName): boolean =>
   tables.some((one) => tableText(one) === tableText(table));
 
@@ -87,8 +85,8 @@ const restoreGuard = async (
   now: ExistingGuard,
   before?: ExistingGuard,
 ) => {
-  const wanted = toSettings(before ?? { ...now, ...completePolicy({}), tables: [] });
-  if (isDeepStrictEqual(toSettings(now), wanted)) return;
+  const wanted = before ?? { ...now, ...completePolicy({}), tables: [] };
+  if (isDeepStrictEqual(now, { ...wanted, issuer: now.issuer })) return;
   await unguardTables(
     database,
     now.tables.filter((table) => !isIn(wanted.tables, table)),

@@ -144,7 +144,7 @@ const unguarded = ({ after, openCause }: EventInput): string => {
   // The condition's message for these reasons can contain several SQL statements.
   const causes: Record<string, string | undefined> = {
     BoundaryOpen: openCause && `a stale write may get through: ${openCause}`,
-    BoundaryNotInstalled: "the guard is not installed",
+    BoundaryNotInstalled: /^(.*): an administrator has to run/.exec(splitCode(guarded.message).message)?.[1],
     LoginForbidden: "the controller's database role lacks fenceline_issuer",
   };
   const cause = causes[guarded.reason];

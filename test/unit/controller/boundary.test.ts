@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { noToken, type Token } from "../../../src/core/token.ts";
 import { fencedResourceKind } from "../../../src/kube/kinds.ts";
+import { AdministratorNeeded } from "../../../src/postgres/schema.ts";
 import { behind, FakeBoundary, fakeBoundaries } from "./fake-boundary.ts";
 import { key, makeWorld, type World } from "./world.ts";
 
@@ -262,9 +263,12 @@ describe("an SQL remedy is in the condition but not in the event", () => {
       "for a failed installation",
       {
         marks: async () => ({ outcome: "missing" }),
-        install: async () => ({ outcome: "failed", message: remedy }),
+        install: async () => ({
+          outcome: "failed",
+          message: `${new AdministratorNeeded("db", []).message}: ${remedy}`,
+        }),
       },
-      "the guard is not installed",
+      "the guard cannot be installed: db: this database role lacks privileges to install the guard",
     ],
   ] as const)("%s", async ([, behavior, cause]) => {
     const { world, process, old } = await setup();
