@@ -167,16 +167,26 @@ describe("earlier publications", () => {
     const proxy = await startProxy();
     const world = await publishVersions(2, { endpoint: proxy.url.origin, keepPublications: 1 });
     const spec = { ...world.spec, keepPublications: 0 };
-    return { ...world, pruner: await connectBoundary(spec), first: proxy.hold(headWrite, { times: 1 }) };
+    return {
+      ...world,
+      proxy,
+      pruner: await connectBoundary(spec),
+      first: proxy.hold(headWrite, { times: 1 }),
+    };
   };
 
   test("are not published again after a concurrent prune has retired them", async () => {
-    const { boundary, pruner, first, read } = await startRace();
+    const { boundary, proxy, pruner, first, read } = await startRace();
     const publishing = boundary.publish(again(1, 3));
     await first.arrived();
-    expect(await pruner.prune({})).toMatchObject({ objects: 1 });
+    // The files and the record still exist when the publication decides again.
+    const deletion = proxy.hold({ method: "DELETE" });
+    const pruning = pruner.prune({});
+    await deletion.arrived();
     first.heal();
     expect(await publishing).toMatchObject({ code: "unknown_version" });
+    deletion.heal();
+    expect(await pruning).toMatchObject({ objects: 1 });
     expect(await read()).toEqual({ a: "2" });
   });
 
