@@ -1,6 +1,6 @@
 # One image for the controller, gateway, agent and CLI. It builds from a fresh clone:
 #
-#     docker build -t fenceline .      (or podman build, buildah bud)
+#     docker build --build-arg REVISION=$(git rev-parse HEAD) -t fenceline .      (or podman build, buildah bud)
 #
 # BUILDER needs Node 24 and npm, and GO_BUILDER needs Go 1.25 or newer. BASE needs only Node 24, as `node` on its PATH.
 ARG BUILDER=docker.io/library/node:24-slim
@@ -16,6 +16,8 @@ RUN ["npm", "ci", "--ignore-scripts", "--workspaces=false"]
 
 FROM --platform=$BUILDPLATFORM dependencies AS build
 COPY . .
+ARG REVISION=unknown
+ENV FENCELINE_BUILD_REVISION=${REVISION}
 RUN ["node", "node_modules/rolldown/bin/cli.mjs", "--config", "--environment", "ESM_ONLY:1"]
 
 FROM --platform=$BUILDPLATFORM ${GO_BUILDER} AS launcher
@@ -25,7 +27,7 @@ COPY launcher /build
 RUN ["go", "-C", "/build", "build", "-trimpath", "-ldflags=-s -w"]
 
 FROM ${BASE}
-ARG VERSION=0.0.0
+ARG VERSION=0.2.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="fenceline" \
       org.opencontainers.image.description="Fencing tokens for Kubernetes, from the Lease to the resource that rejects a stale write" \

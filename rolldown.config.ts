@@ -4,7 +4,9 @@
  */
 import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
+import { pathToFileURL } from "node:url";
 import { defineConfig, type Plugin, type RolldownOptions } from "rolldown";
+import { describeCheckout, revisionFile } from "./src/runtime/revision.ts";
 
 interface Manifest {
   name: string;
@@ -67,6 +69,15 @@ const billOfMaterials: Plugin = {
   },
 };
 
+/** Records the source revision. An image build has no git history, and passes its build argument instead. */
+const sourceRevision: Plugin = {
+  name: "source-revision",
+  generateBundle() {
+    const revision = process.env["FENCELINE_BUILD_REVISION"] || describeCheckout(pathToFileURL("./"));
+    this.emitFile({ type: "asset", fileName: revisionFile, source: `${revision}\n` });
+  },
+};
+
 /** Makes Node and TypeScript treat the output directory as CommonJS. */
 const commonJsScope: Plugin = {
   name: "commonjs-scope",
@@ -95,7 +106,7 @@ const embedFiles = (module: string, directory: string, extension: string): Plugi
   },
 });
 
-const bundle = (entries: string[], plugin: Plugin): RolldownOptions => ({
+const bundle = (entries: string[], ...plugins: Plugin[]): RolldownOptions => ({
   input: Object.fromEntries(entries.map((name) => [name, `src/${name}.ts`])),
   platform: "node",
   transform: { target: "node22" },
@@ -104,7 +115,7 @@ const bundle = (entries: string[], plugin: Plugin): RolldownOptions => ({
   plugins: [
     embedFiles("src/postgres/sql-file.ts", "src/postgres", ".sql"),
     embedFiles("src/cli/commands/runbook.ts", "docs/runbook", ".md"),
-    plugin,
+    ...plugins,
   ],
 });
 
@@ -112,7 +123,7 @@ const chunkFileNames = "shared/[name]-[hash].js";
 const versionCheck = (entry: string) => `${"../".repeat(entry.split("/").length)}bin/node-version.cjs`;
 
 const esm: RolldownOptions = {
-  ...bundle(["main", ...library], billOfMaterials),
+  ...bundle(["main", ...library], billOfMaterials, sourceRevision),
   output: {
     dir: "dist",
     cleanDir: true,

@@ -5,6 +5,8 @@ metadata:
   name: fencedsequences.fenceline.dev
   labels:
     app.kubernetes.io/name: fenceline
+  annotations:
+    fenceline.dev/version: 0.2.0
 spec:
   group: fenceline.dev
   scope: Cluster

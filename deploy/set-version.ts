@@ -12,6 +12,7 @@ const versionPattern = String.raw`(?:0|[1-9]\d*)\.(?:0|[1-9]\d*)\.(?:0|[1-9]\d*)
 const places: [files: string[], before: string][] = [
   [["package.json", "package-lock.json"], String.raw`"name": "fenceline",\s+"version": "`],
   [["src/api/release.ts"], 'releaseVersion = "'],
+  [["Dockerfile"], "^ARG VERSION="],
   [["charts/fenceline/Chart.yaml"], "^(?:version|appVersion): "],
   [
     ["README.md", "docs/{getting-started,guides,operations,reference}/*.md", "deploy/examples/**/*.yaml"],

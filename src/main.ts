@@ -2,14 +2,10 @@
 import { hostname } from "node:os";
 import { basename } from "node:path";
 import type { ControllerConfig } from "./api/config.ts";
+import { releaseVersion } from "./api/release.ts";
 import type { KubeSource } from "./kube/config.ts";
-import { fs } from "./runtime/builtin.ts";
 import { systemClock, systemRandom } from "./runtime/clock.ts";
-
-const readVersion = (): string => {
-  const text = fs.readFileSync(new URL("../package.json", import.meta.url), "utf8");
-  return (JSON.parse(text) as { version: string }).version;
-};
+import { readRevision } from "./runtime/revision.ts";
 
 /** The agent runs in every worker pod, so it starts without loading the CLI and its libraries. */
 const agent = async (words: readonly string[]): Promise<void> => {
@@ -48,7 +44,10 @@ const resolveApiServer = (
 };
 
 const processMetrics = async () =>
-  (await import("./runtime/process-metrics.ts")).makeProcessMetrics(readVersion());
+  (await import("./runtime/process-metrics.ts")).makeProcessMetrics(
+    releaseVersion,
+    readRevision(import.meta.url),
+  );
 
 const requestShutdown = () => process.kill(process.pid, "SIGTERM");
 
@@ -78,7 +77,8 @@ export const main = async (): Promise<void> => {
     clock: systemClock,
     random: systemRandom,
     process,
-    version: readVersion(),
+    version: releaseVersion,
+    readRevision: () => readRevision(import.meta.url),
     async controller({ config: file }) {
       serves = true;
       // Imported lazily because only the controller needs these modules.

@@ -163,6 +163,11 @@ export const checks = {
     reads: "SubjectAccessReviews for that service account",
     when: "worker",
   },
+  FL025: {
+    group: "Installation",
+    title: "the controller and gateway pods run the build that matches the chart and the CRDs",
+    reads: "`fenceline_build_info` of each pod (`pods/proxy`), annotations of the Service and the CRDs",
+  },
 } as const satisfies Record<`FL${string}`, CheckText>;
 
 export type CheckCode = keyof typeof checks;

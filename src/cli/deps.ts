@@ -47,6 +47,8 @@ export interface CliDeps {
   random: Random;
   process: CliProcess;
   version: string;
+  /** The source revision of this build, or `unknown`. In a checkout it runs git. */
+  readRevision: () => string;
   /** Starts the controller. Rejects if startup fails. */
   controller: (options: { config: string }) => Promise<void>;
   /** Starts the gateway. Rejects if startup fails. */

@@ -3,6 +3,7 @@
  * load the Kubernetes client.
  */
 import type { Command } from "commander";
+import { printVersion } from "./commands/version.ts";
 import type { CliDeps } from "./deps.ts";
 import { addDev } from "./dev-commands.ts";
 import { CliError } from "./errors.ts";
@@ -319,8 +320,9 @@ const addTexts = (program: Command, deps: CliDeps): void => {
 
   program
     .command("version")
-    .description("print the version")
-    .action(() => void deps.stdout.write(`fenceline ${deps.version}\n`));
+    .description("print the version and the source revision")
+    .option("-o, --output <format>", "json")
+    .action((flags: { output?: string }) => printVersion(flags, deps));
 };
 
 const databaseOptions = (

@@ -23,11 +23,15 @@ const placeholders = {
 
 /** Uninstalling keeps the CRDs, and so the token sequences. Helm reads the annotation; kubectl selects by the label. */
 const keepOnUninstall = (definition: JsonSchema): JsonSchema => {
-  const metadata = definition["metadata"] as { labels?: object };
+  const metadata = definition["metadata"] as { labels?: object; annotations?: object };
   const labels = { ...metadata.labels, [`${group}/keep`]: "true" };
   return {
     ...definition,
-    metadata: { ...metadata, labels, annotations: { "helm.sh/resource-policy": "keep" } },
+    metadata: {
+      ...metadata,
+      labels,
+      annotations: { ...metadata.annotations, "helm.sh/resource-policy": "keep" },
+    },
   };
 };
 

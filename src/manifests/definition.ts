@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { type Definition, rules } from "../api/crd.ts";
 import { group, version } from "../api/names.ts";
+import { releaseVersion, versionAnnotation } from "../api/release.ts";
 
 /** A JSON object as it is written to YAML. */
 export type JsonSchema = { [key: string]: unknown };
@@ -27,7 +28,11 @@ const openApi = (schema: z.ZodType): JsonSchema => {
 export const customResourceDefinition = (definition: Definition) => ({
   apiVersion: "apiextensions.k8s.io/v1",
   kind: "CustomResourceDefinition",
-  metadata: { name: `${definition.plural}.${group}`, labels: { "app.kubernetes.io/name": "fenceline" } },
+  metadata: {
+    name: `${definition.plural}.${group}`,
+    labels: { "app.kubernetes.io/name": "fenceline" },
+    annotations: { [versionAnnotation]: releaseVersion },
+  },
   spec: {
     group,
     scope: definition.scope,

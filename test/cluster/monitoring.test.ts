@@ -86,7 +86,7 @@ const faults: Record<
   FencelineCertificateExpires: [({ metrics }) => metrics.certificateExpiry.set(6 * 86_400)],
 };
 
-const runtime = { registry: makeProcessMetrics("1.0.0") };
+const runtime = { registry: makeProcessMetrics("1.0.0", "unknown") };
 
 /** Returns the value of each series and whether it is a counter. */
 const read = async ({

@@ -74,7 +74,7 @@ test("alerts and the dashboard use only metrics that exist with per-resource met
   const registries = [
     makeMetrics({ perResource: false }).registry,
     makeGatewayMetrics().registry,
-    makeProcessMetrics("1.0.0"),
+    makeProcessMetrics("1.0.0", "unknown"),
   ];
   const names = new Set<string>(
     registries.flatMap((registry) => registry.getMetricsAsArray().map(({ name }) => name)),

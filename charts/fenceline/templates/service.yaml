@@ -4,6 +4,8 @@ metadata:
   name: fenceline
   namespace: {{ .Release.Namespace }}
   labels: {{- include "fenceline.labels" . | nindent 4 }}
+  annotations:
+    fenceline.dev/version: {{ .Chart.AppVersion | quote }}
 spec:
   {{- with include "fenceline.families" . | trim }}
   {{- . | nindent 2 }}

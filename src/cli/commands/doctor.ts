@@ -36,8 +36,9 @@ export const reportText = (reports: readonly CheckReport[], paint: Paint): strin
   const indent = " ".repeat(width + 2);
   return [...Map.groupBy(reports, ({ group }) => group)]
     .map(([group, members]) => {
-      const lines = members.flatMap(({ code, title, result, reason, findings }) => [
+      const lines = members.flatMap(({ code, title, result, reason, details = [], findings }) => [
         `  ${paint(resultStyles[result].style, resultStyles[result].word.padEnd(width))}${code}  ${title}`,
+        ...details.map((line) => `${indent}${printable(line)}`),
         ...(reason === undefined ? [] : [`${indent}${printable(reason)}`]),
         ...findings.flatMap(({ message, hint, accepted }) =>
           accepted
@@ -91,9 +92,10 @@ export const doctor = async (flags: DoctorFlags, deps: CliDeps): Promise<number>
     flags.databaseUrlFile === undefined
       ? undefined
       : () => withDatabase(flags, deps, (database) => database.run(tableLogins));
+  const build = { version: deps.version, revision: deps.readRevision() };
   const runChecks = () => {
     const cluster = makeCluster({ client, transport, namespace: flags.namespace, now: () => clock.wall() });
-    return diagnose(cluster, { version: deps.version, before: pre, worker, logins, local });
+    return diagnose(cluster, { ...build, before: pre, worker, logins, local });
   };
   try {
     if (flags.namespace !== undefined && !pre && !local) await mustExist(client, flags.namespace);

@@ -23,6 +23,7 @@ import type { KubeObject, ObjectMeta } from "../../kube/types.ts";
 import { cleanDeep } from "../../runtime/redact.ts";
 import { type ClusterFlags, connect } from "../cluster.ts";
 import type { CliDeps } from "../deps.ts";
+import type { Build } from "../doctor/builds.ts";
 import { diagnose } from "../doctor/checks.ts";
 import { type Cluster, configName, makeCluster } from "../doctor/cluster.ts";
 import { readPages } from "../output/show.ts";
@@ -115,11 +116,7 @@ const cleanLine = (line: string): string => {
 };
 
 /** Collects each section independently, so that one failed read does not affect the others. */
-const collect = async (
-  cluster: Cluster,
-  { transport, local }: ReturnType<typeof connect>,
-  version: string,
-) => {
+const collect = async (cluster: Cluster, { transport, local }: ReturnType<typeof connect>, build: Build) => {
   const { client, namespace } = cluster;
   const notRead: string[] = [];
   const attempt = async <T>(what: string, read: () => Promise<T>): Promise<T | undefined> => {
@@ -218,7 +215,7 @@ const collect = async (
       },
     );
 
-  const doctor = () => diagnose(cluster, { version, before: false, worker: undefined, local });
+  const doctor = () => diagnose(cluster, { ...build, before: false, worker: undefined, local });
   const sections = {
     doctor: await attempt("doctor", doctor),
     configuration: await attempt("configuration", configuration),
@@ -242,8 +239,9 @@ export const supportBundle = async (flags: ClusterFlags, deps: CliDeps): Promise
   const { client, transport, close } = connection;
   const cluster = makeCluster({ client, transport, namespace: flags.namespace, now: () => clock.wall() });
   try {
-    const versions = { fenceline: version, apiServer: (await cluster.version()).version };
-    const found = await collect(cluster, connection, version);
+    const revision = deps.readRevision();
+    const versions = { fenceline: version, revision, apiServer: (await cluster.version()).version };
+    const found = await collect(cluster, connection, { version, revision });
     const text = stringify(cleanDeep({ versions, leftOut, ...found }), {
       lineWidth: 0,
       aliasDuplicateObjects: false,

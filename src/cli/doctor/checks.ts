@@ -15,6 +15,7 @@ import type { Kind, KubeObject } from "../../kube/types.ts";
 import { injectLabel, webhookName } from "../../api/injection.ts";
 import { checkHolderPods } from "../holder-pod.ts";
 import { readPages, secondsBetween } from "../output/show.ts";
+import { type Build, checkBuilds } from "./builds.ts";
 import {
   bindingKind,
   type Cluster,
@@ -86,7 +87,14 @@ const missing = async (
 
 const decode = (text: string | undefined): string => Buffer.from(text ?? "", "base64").toString();
 
-const checkRunners: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promise<CheckFinding[]>> = {
+/** `describe` adds a line to the report that is not a problem. */
+type CheckRunner = (
+  cluster: Cluster,
+  scope: Scope,
+  describe: (line: string) => void,
+) => Promise<CheckFinding[]>;
+
+const checkRunners: Record<CheckCode, CheckRunner> = {
   async FL001(cluster) {
     try {
       return checkVersion((await cluster.version()).version);
@@ -193,9 +201,9 @@ const checkRunners: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promis
     ...checkTaskProgress(await tasks(), await resources()),
   ],
 
-  async FL015(cluster, scope) {
+  async FL015(cluster, scope, describe) {
     for (const code of ["FL007", "FL008"] as const)
-      if ((await checkRunners[code](cluster, scope)).length > 0)
+      if ((await checkRunners[code](cluster, scope, describe)).length > 0)
         throw new InconclusiveCheckError(`${code} must pass first`);
     const installation = await cluster.installation();
     const [own, account] = scope.worker?.split("/") ?? [];
@@ -237,6 +245,7 @@ const checkRunners: Record<CheckCode, (cluster: Cluster, scope: Scope) => Promis
   FL022: async ({ resources }) => checkS3Transport(await resources()),
   FL023: checkGuardedObjects,
   FL024: (cluster, { worker = "" }) => checkObjectWorker(cluster, worker),
+  FL025: checkBuilds,
 };
 
 export interface CheckReport {
@@ -246,6 +255,8 @@ export interface CheckReport {
   /** `unknown` means that the check could not run; `reason` explains why. */
   result: "ok" | "warning" | "error" | "unknown";
   reason?: string;
+  /** Facts that the check found, whatever its result. */
+  details?: string[];
   findings: (CheckFinding & { accepted?: true })[];
 }
 
@@ -266,9 +277,8 @@ const withAcceptance = async (
   return isAccepted(code, key, objects) ? { ...finding, accepted: true } : finding;
 };
 
-export interface Scope {
-  /** The CLI's version. */
-  version: string;
+/** The CLI's build, and what to check. */
+export interface Scope extends Build {
   /** Check only installation prerequisites (`--pre`). */
   before: boolean;
   /** `namespace/serviceaccount` of a worker. */
@@ -288,9 +298,10 @@ const isSelected = ([code, { group, when }]: (typeof checkList)[number], scope: 
 
 export const diagnose = async (cluster: Cluster, scope: Scope): Promise<CheckReport[]> => {
   const runCheck = async ([code, { group, title }]: (typeof checkList)[number]): Promise<CheckReport> => {
-    const text = { code, group, title };
+    const text: Omit<CheckReport, "result" | "findings"> = { code, group, title };
+    const describe = (line: string) => void (text.details ??= []).push(line);
     try {
-      const findings = await checkRunners[code](cluster, scope);
+      const findings = await checkRunners[code](cluster, scope, describe);
       const marked = await Promise.all(findings.map((finding) => withAcceptance(cluster, code, finding)));
       return { ...text, result: resultOf(marked), findings: marked };
     } catch (failure) {

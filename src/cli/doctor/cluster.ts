@@ -7,6 +7,7 @@ import { injectLabel, podAnnotations } from "../../api/injection.ts";
 import { objectMetaSchema } from "../../api/k8s.ts";
 import { leaseSchema } from "../../api/lease.ts";
 import { systemNamespace, systemService } from "../../api/names.ts";
+import { readInstalledVersion } from "../../api/release.ts";
 import { accessReview, accessReviewPath, ownAccessReviewPath } from "../../api/review.ts";
 import type { WallTime } from "../../core/time.ts";
 import { KubeError } from "../../kube/errors.ts";
@@ -110,6 +111,8 @@ export interface Installation {
   tasks: boolean;
   /** From the Service's version label, if it has one. */
   version?: string | undefined;
+  /** The version of the chart, whatever the image's tag. Undefined if there is no Service. */
+  chartVersion?: string | undefined;
   /** The agent image without its tag or digest, if one is configured. */
   agentRepository: string | undefined;
 }
@@ -218,6 +221,7 @@ export const makeCluster = ({ client, transport, namespace, now }: ClusterOption
       return {
         namespace: where,
         version: service?.metadata.labels?.["app.kubernetes.io/version"],
+        chartVersion: service && readInstalledVersion(service.metadata),
         restore: restoreCommand((map ?? service)?.metadata ?? {}, where),
         served: config?.watchNamespaces ?? [],
         tasks: config?.tasks ?? true,

@@ -183,6 +183,7 @@ describe("the chart", () => {
     const found = await cli(["doctor", "--wait", "60", ...flags], { version: releaseVersion });
     expect(found.stdout).not.toMatch(/^ {2}(warning|error|not checked) /m);
     expect(found).toMatchObject({ code: 0, stderr: "" });
+    expect(found.stdout.match(/(?<=pod fenceline-\S+: )\S+/g)).toEqual([releaseVersion, releaseVersion]);
     const { stdout, stderr } = await cli(["support-bundle", ...flags]);
     expect(stderr).toBe("");
     const replica = {

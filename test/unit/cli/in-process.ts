@@ -21,6 +21,7 @@ export const cli = async (argv: readonly string[], more: Partial<CliDeps> = {}):
     random: systemRandom,
     process: { pid: 1, on: () => {}, off: () => {}, kill: () => {} },
     version: "1.2.3",
+    readRevision: () => "unknown",
     controller: () => Promise.resolve(),
     gateway: () => Promise.resolve(),
     dev: () => Promise.resolve(),

@@ -158,7 +158,7 @@ it("includes the diagnostics and no secrets", async () => {
   for (const secret of [canary, base64]) expect(stdout).not.toContain(secret);
   const found = parse(stdout);
   expect(found).toMatchObject({
-    versions: { fenceline: "1.2.3", apiServer: expect.stringMatching(/^v1\./) },
+    versions: { fenceline: "1.2.3", revision: "unknown", apiServer: expect.stringMatching(/^v1\./) },
     leftOut: expect.arrayContaining([expect.stringContaining("Secrets")]),
     notRead: [],
     configuration: { logLevel: "info", database: { urlFile: "/etc/url" } },
