@@ -1,4 +1,5 @@
 # Generated from the chart's defaults by `npm run render`. Do not edit.
+# The default image is never pulled. To use your own, see "Without Helm" in docs/getting-started/installation.md.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -59,7 +60,7 @@ data:
         names: ["fenceline.fenceline-system.svc","fenceline.fenceline-system.svc.cluster.local","fenceline.fenceline-system","fenceline-gateway.fenceline-system.svc","fenceline-gateway.fenceline-system.svc.cluster.local","fenceline-gateway.fenceline-system","localhost"]
     injection:
       image: ghcr.io/fenceline/fenceline:0.2.0
-      imagePullPolicy: IfNotPresent
+      imagePullPolicy: Never
       server: https://fenceline.fenceline-system.svc:8443
       cpu: "20m"
       memory: "96Mi"
@@ -75,6 +76,7 @@ metadata:
     app.kubernetes.io/name: fenceline
     fenceline.dev/keep: "true"
   annotations:
+    fenceline.dev/version: 0.2.0
     helm.sh/resource-policy: keep
 spec:
   group: fenceline.dev
@@ -937,6 +939,7 @@ metadata:
     app.kubernetes.io/name: fenceline
     fenceline.dev/keep: "true"
   annotations:
+    fenceline.dev/version: 0.2.0
     helm.sh/resource-policy: keep
 spec:
   group: fenceline.dev
@@ -1062,6 +1065,7 @@ metadata:
     app.kubernetes.io/name: fenceline
     fenceline.dev/keep: "true"
   annotations:
+    fenceline.dev/version: 0.2.0
     helm.sh/resource-policy: keep
 spec:
   group: fenceline.dev
@@ -1772,6 +1776,8 @@ metadata:
     app.kubernetes.io/instance: fenceline
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kubectl
+  annotations:
+    fenceline.dev/version: "0.2.0"
 spec:
   selector:
     app.kubernetes.io/name: fenceline
@@ -1808,7 +1814,7 @@ spec:
         app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: kubectl
       annotations:
-        checksum/config: 8c0017a280b7fcb9a1935b57e2b299c65d0a438f6154fe9ee2f20bc2647be847
+        checksum/config: c9bece01d8c144c682331139ca5efe50865cfcd606c1e196b7b8fac46fc99726
     spec:
       serviceAccountName: fenceline-controller
       terminationGracePeriodSeconds: 30
@@ -1820,7 +1826,7 @@ spec:
       containers:
         - name: controller
           image: ghcr.io/fenceline/fenceline:0.2.0
-          imagePullPolicy: IfNotPresent
+          imagePullPolicy: Never
           startupProbe:
             httpGet: { path: /livez, port: ops }
             periodSeconds: 1

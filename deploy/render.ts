@@ -9,6 +9,7 @@ import path from "node:path";
 const root = path.join(import.meta.dirname, "..");
 
 const namespace = `# Generated from the chart's defaults by \`npm run render\`. Do not edit.
+# The default image is never pulled. To use your own, see "Without Helm" in docs/getting-started/installation.md.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,14 +1,18 @@
 # Default values. `npm run generate` writes the comments from src/manifests/values.ts.
 
 image:
-  # Repository that you pushed the image to. The controller, the gateway and agents share it.
+  # Repository that you pushed the image to. The controller, the gateway and agents share it. The project does
+  # not own the default name: nodes must already have that image.
   repository: ghcr.io/fenceline/fenceline
   # Image tag. Defaults to the chart's `appVersion`.
   tag: ""
   # Image digest (`sha256:…`). Overrides the tag, also for agents.
   digest: ""
-  # Image pull policy, also for agents.
+  # Image pull policy, also for agents. For a tag of the default repository, `IfNotPresent` becomes `Never`
+  # unless `mirrored` is set.
   pullPolicy: IfNotPresent
+  # Allow pulls of the default repository. Set it only if your nodes get that name from your own mirror.
+  mirrored: false
 
 # Pull secrets of the controller and gateway pods. Injected pods need their own.
 imagePullSecrets: []

@@ -1,6 +1,6 @@
 /** The YAML configuration of `fenceline controller`. The schema is strict, so misspelled keys are rejected. */
 import { z } from "zod";
-import { cpuMessage, memoryMessage, readCpu, readMemory } from "./injection.ts";
+import { cpuMessage, imageRepository, memoryMessage, readCpu, readMemory } from "./injection.ts";
 import { systemNamespace } from "./names.ts";
 import { namespaceText } from "./text.ts";
 
@@ -66,9 +66,12 @@ const managed = z
 const endpointMessage = "give http(s)://host, with an optional port, bucket and prefix";
 const serverMessage = "give https://host:port of the coordinator's Service";
 
-const injection = z.strictObject({
+const injectionFields = z.strictObject({
   image: z.string().min(1).max(512).describe("Agent image, the same as the controller's."),
-  imagePullPolicy: z.enum(["Always", "IfNotPresent", "Never"]).default("IfNotPresent"),
+  imagePullPolicy: z
+    .enum(["Always", "IfNotPresent", "Never"])
+    .optional()
+    .describe(`Default: IfNotPresent, or Never for a tag of ${imageRepository}.`),
   server: z
     .string()
     .regex(/^https:\/\/[^/@?#\s]+$/, { error: serverMessage })
@@ -87,6 +90,12 @@ const injection = z.strictObject({
     .boolean()
     .default(false)
     .describe("Omit the agent's user ID, which OpenShift assigns per namespace."),
+});
+
+const injection = injectionFields.transform(({ imagePullPolicy, ...fields }) => {
+  const [name = "", digest] = fields.image.split("@");
+  const isUnowned = digest === undefined && name.replace(/:[^/]*$/, "") === imageRepository;
+  return { ...fields, imagePullPolicy: imagePullPolicy ?? (isUnowned ? "Never" : "IfNotPresent") };
 });
 
 export const controllerConfig = z.strictObject({

@@ -24,7 +24,7 @@ export const podAnnotations = {
   agentMemory: `${group}/agent-memory`,
 } as const;
 
-/** Default repository of the agent image. */
+/** Default image repository. The project does not own this name, so nothing pulls it by default. */
 export const imageRepository = "ghcr.io/fenceline/fenceline";
 
 /** The webhook's path, served on the coordinator's port. */

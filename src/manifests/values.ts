@@ -85,7 +85,9 @@ export const chartValues = z.strictObject({
       .string()
       .min(1)
       .default(imageRepository)
-      .describe("Repository that you pushed the image to. The controller, the gateway and agents share it."),
+      .describe(
+        "Repository that you pushed the image to. The controller, the gateway and agents share it. The project does not own the default name: nodes must already have that image.",
+      ),
     tag: z.string().default("").describe("Image tag. Defaults to the chart's `appVersion`."),
     digest: z
       .string()
@@ -95,7 +97,15 @@ export const chartValues = z.strictObject({
     pullPolicy: z
       .enum(["Always", "IfNotPresent", "Never"])
       .default("IfNotPresent")
-      .describe("Image pull policy, also for agents."),
+      .describe(
+        "Image pull policy, also for agents. For a tag of the default repository, `IfNotPresent` becomes `Never` unless `mirrored` is set.",
+      ),
+    mirrored: z
+      .boolean()
+      .optional()
+      .describe(
+        "Allow pulls of the default repository. Set it only if your nodes get that name from your own mirror.",
+      ),
   }),
   imagePullSecrets: z
     .array(z.strictObject({ name: z.string().min(1) }))

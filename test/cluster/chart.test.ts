@@ -95,6 +95,7 @@ const values: Record<string, ValueCase> = {
   "image.tag": ["1.2.3", "image: ghcr.io/fenceline/fenceline:1.2.3"],
   "image.digest": [digest, `image: ghcr.io/fenceline/fenceline@${digest}`],
   "image.pullPolicy": ["Always", "imagePullPolicy: Always"],
+  "image.mirrored": [true, "imagePullPolicy: IfNotPresent"],
   imagePullSecrets: [[{ name: "pull" }], /imagePullSecrets:\s+- name: pull/],
   guardedKinds: [
     { SERVED: ["configmaps", "deployments.apps"] },

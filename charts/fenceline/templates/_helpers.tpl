@@ -2,6 +2,19 @@
 {{ .Values.image.repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end }}
 {{- end }}
 
+{{- /* Non-empty if the image is a tag of the default repository, whose owner could publish anything under it. */}}
+{{- define "fenceline.unownedImage" -}}
+{{- with .Values.image }}
+{{- if and (eq .repository "ghcr.io/fenceline/fenceline") (not .digest) (not .mirrored) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* The default policy is overridden, not changed, because `--reuse-values` keeps the defaults of the older chart. */}}
+{{- define "fenceline.pullPolicy" -}}
+{{- $policy := .Values.image.pullPolicy | default "IfNotPresent" }}
+{{- if and (include "fenceline.unownedImage" .) (eq $policy "IfNotPresent") }}Never{{ else }}{{ $policy }}{{ end }}
+{{- end }}
+
 {{- /* Non-empty on OpenShift, which assigns user IDs to pods. */}}
 {{- define "fenceline.openshift" -}}
 {{- if or .Values.openshift (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}true{{ end }}
@@ -81,7 +94,7 @@ securityContext:
 
 {{- define "fenceline.container" -}}
 image: {{ include "fenceline.image" . }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
+imagePullPolicy: {{ include "fenceline.pullPolicy" . }}
 startupProbe:
   httpGet: { path: /livez, port: ops }
   periodSeconds: 1

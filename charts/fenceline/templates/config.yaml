@@ -40,7 +40,7 @@ data:
       {{- end }}
     injection:
       image: {{ include "fenceline.image" . }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      imagePullPolicy: {{ include "fenceline.pullPolicy" . }}
       server: https://{{ include "fenceline.host" . }}:8443
       {{- if (.Values.gateway).enabled }}
       gateway: https://{{ include "fenceline.gateway.host" . }}:8443
