@@ -94,7 +94,7 @@ spec:
                   advance: OnGrant
               description: Lease, token and boundary settings. All of them have defaults.
               x-kubernetes-validations:
-                - rule: has(self.keys) == has(oldSelf.keys)
+                - rule: has(self.keys) || !has(oldSelf.keys)
                   message: "cannot be added or removed: stop the holders, delete the FencedResource and create it again"
                   fieldPath: .keys
                 - rule: "!has(self.keys) || self.boundary.type in ['None', 'PostgreSQL', 'Gateway']"
@@ -146,6 +146,7 @@ spec:
                     - rule: "!has(self.renewIntervalSeconds) || 3 * self.renewIntervalSeconds <= self.durationSeconds"
                       message: "leaves no room for two lost renewals: give at most a third of durationSeconds, or leave it out"
                       fieldPath: .renewIntervalSeconds
+                  x-kubernetes-preserve-unknown-fields: true
                 tokens:
                   default:
                     store: Status
@@ -179,6 +180,7 @@ spec:
                           message: "cannot decrease: tokens must keep increasing"
                           messageExpression: "'cannot decrease: set it to ' + oldSelf + ' or more'"
                   description: The sequence of fencing tokens.
+                  x-kubernetes-preserve-unknown-fields: true
                 boundary:
                   default:
                     type: None
@@ -223,6 +225,7 @@ spec:
                           required:
                             - name
                           description: Credentials of the issuer role, which can only advance the high-water mark. Required.
+                          x-kubernetes-preserve-unknown-fields: true
                         adminSecretRef:
                           type: object
                           properties:
@@ -241,6 +244,7 @@ spec:
                           required:
                             - name
                           description: "Credentials of the table owner. Required with manage: true, and not allowed otherwise."
+                          x-kubernetes-preserve-unknown-fields: true
                         manage:
                           default: false
                           description: "true: the controller installs the guard; false (default): it only verifies a manually installed guard."
@@ -300,6 +304,7 @@ spec:
                                 pattern: ^\P{Cc}+$
                             required:
                               - name
+                            x-kubernetes-preserve-unknown-fields: true
                           description: "Tables that reject writes with a stale token: 1 to 256."
                           x-kubernetes-list-type: map
                           x-kubernetes-list-map-keys:
@@ -313,6 +318,7 @@ spec:
                         - rule: self.manage == has(self.adminSecretRef)
                           message: "must be set if and only if manage is true: set both or neither"
                           fieldPath: .adminSecretRef
+                      x-kubernetes-preserve-unknown-fields: true
                     gateway:
                       type: object
                       properties:
@@ -387,6 +393,7 @@ spec:
                       required:
                         - upstream
                       description: An HTTP service behind the gateway. Required with type Gateway, and not allowed otherwise.
+                      x-kubernetes-preserve-unknown-fields: true
                     kubernetes:
                       type: object
                       properties:
@@ -419,6 +426,7 @@ spec:
                             x-kubernetes-validations:
                               - rule: "!self.apiVersion.startsWith('fenceline.dev/') && !self.apiVersion.startsWith('coordination.k8s.io/') && !(self.apiVersion == 'batch/v1' && self.resource == 'jobs')"
                                 message: "Jobs, Leases and Fenceline's own kinds cannot be guarded: remove this entry"
+                            x-kubernetes-preserve-unknown-fields: true
                           description: "Objects that can be changed or deleted only with the current token: 1 to 24. They need not exist yet."
                           x-kubernetes-list-type: map
                           x-kubernetes-list-map-keys:
@@ -428,6 +436,7 @@ spec:
                       required:
                         - objects
                       description: Objects in this cluster. Required with type Kubernetes, and not allowed otherwise.
+                      x-kubernetes-preserve-unknown-fields: true
                     s3:
                       type: object
                       properties:
@@ -468,6 +477,7 @@ spec:
                           required:
                             - name
                           description: "Secret with Fenceline's credentials: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN and ca.crt."
+                          x-kubernetes-preserve-unknown-fields: true
                         workerSecretRef:
                           type: object
                           properties:
@@ -479,6 +489,7 @@ spec:
                           required:
                             - name
                           description: "Secret with the workers' credentials, under the same keys. The probe uses it to check that workers cannot bypass the boundary. Default: none; the guarantee is then Advisory."
+                          x-kubernetes-preserve-unknown-fields: true
                         keepPublications:
                           description: "Number of earlier publications that a prune keeps and a holder can publish again: 0 to 50, default 3."
                           type: integer
@@ -491,6 +502,7 @@ spec:
                         - prefix
                         - secretRef
                       description: A prefix in an S3-compatible bucket. Required with type S3, and not allowed otherwise.
+                      x-kubernetes-preserve-unknown-fields: true
                   description: The system that makes writes durable and checks their fencing tokens.
                   x-kubernetes-validations:
                     - rule: (self.type == 'PostgreSQL') == has(self.postgresql)
@@ -514,6 +526,7 @@ spec:
                     - rule: self.type != 'S3' || self.advance == 'OnGrant'
                       message: must be OnGrant with type S3
                       fieldPath: .advance
+                  x-kubernetes-preserve-unknown-fields: true
                 keys:
                   type: object
                   properties:
@@ -532,6 +545,8 @@ spec:
                       maximum: 86400
                       format: int32
                   description: Gives the resource one lock per key, such as a tenant or shard. Every request must then name a key. Use {} for the defaults. Cannot be added or removed later.
+                  x-kubernetes-preserve-unknown-fields: true
+              x-kubernetes-preserve-unknown-fields: true
             status:
               type: object
               properties:
@@ -581,6 +596,7 @@ spec:
                     - token
                     - since
                   description: "The current holder; absent while the resource is free. Informational: the Lease is authoritative."
+                  x-kubernetes-preserve-unknown-fields: true
                 waiters:
                   description: Waiting attempts, summed over all replicas of the coordinator.
                   type: integer
@@ -627,6 +643,7 @@ spec:
                             - id
                             - waitedMs
                           description: One waiter.
+                          x-kubernetes-preserve-unknown-fields: true
                       beat:
                         description: Heartbeat counter. If it stops increasing, the replica is gone.
                         type: integer
@@ -636,6 +653,7 @@ spec:
                     required:
                       - count
                     description: One replica.
+                    x-kubernetes-preserve-unknown-fields: true
                 transfers:
                   description: "Recent ownership transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
@@ -688,6 +706,7 @@ spec:
                       - reason
                       - time
                     description: An ownership transfer.
+                    x-kubernetes-preserve-unknown-fields: true
                 earlierTransfers:
                   description: "Ownership transfers older than those in transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
@@ -740,6 +759,7 @@ spec:
                       - reason
                       - time
                     description: An ownership transfer.
+                    x-kubernetes-preserve-unknown-fields: true
                 tokens:
                   description: Informational copies of values in the Lease and the token sequence.
                   type: object
@@ -764,6 +784,7 @@ spec:
                       enum:
                         - Status
                         - PostgreSQL
+                  x-kubernetes-preserve-unknown-fields: true
                 boundary:
                   description: Last observed state of the boundary.
                   type: object
@@ -792,6 +813,7 @@ spec:
                       required:
                         - fenced
                         - exempt
+                      x-kubernetes-preserve-unknown-fields: true
                     grantedMark:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
@@ -807,6 +829,7 @@ spec:
                       type: string
                       description: "When the boundary last rejected a stale write: RFC 3339."
                       format: date-time
+                  x-kubernetes-preserve-unknown-fields: true
                 conditions:
                   description: "Conditions of the resource: up to 16, one of each type."
                   x-kubernetes-list-type: map
@@ -852,7 +875,9 @@ spec:
                       - reason
                       - message
                     description: A status condition.
+                    x-kubernetes-preserve-unknown-fields: true
               description: "Observed state. Written only by Fenceline, and informational: the Lease determines ownership."
+              x-kubernetes-preserve-unknown-fields: true
           x-kubernetes-validations:
             - rule: self.spec.tokens.store == oldSelf.spec.tokens.store || oldSelf.?status.?tokens.?store.hasValue()
               message: "cannot be changed until status.tokens.store is set: configure the installation's database, upgrade its schema, and wait for the resource to become Ready"

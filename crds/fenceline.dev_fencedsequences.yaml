@@ -67,6 +67,7 @@ spec:
               x-kubernetes-validations:
                 - rule: self == oldSelf
                   message: "cannot be changed: each resource has a sequence of its own"
+              x-kubernetes-preserve-unknown-fields: true
             status:
               type: object
               properties:
@@ -128,6 +129,7 @@ spec:
                     - server
                     - base
                     - limit
+                  x-kubernetes-preserve-unknown-fields: true
               required:
                 - base
                 - ceiling
@@ -144,6 +146,7 @@ spec:
                 - rule: self.issuer == oldSelf.issuer || (self.ceiling != oldSelf.ceiling && (size(self.ceiling) > size(oldSelf.ceiling) || (size(self.ceiling) == size(oldSelf.ceiling) && self.ceiling >= oldSelf.ceiling)))
                   message: "may change only together with a higher ceiling: two clusters never issue the same token"
                   fieldPath: .issuer
+              x-kubernetes-preserve-unknown-fields: true
           x-kubernetes-validations:
             - rule: "!has(oldSelf.status) || has(self.status)"
               message: "status.ceiling cannot be removed: tokens up to it may have been issued"

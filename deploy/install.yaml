@@ -165,7 +165,7 @@ spec:
                   advance: OnGrant
               description: Lease, token and boundary settings. All of them have defaults.
               x-kubernetes-validations:
-                - rule: has(self.keys) == has(oldSelf.keys)
+                - rule: has(self.keys) || !has(oldSelf.keys)
                   message: "cannot be added or removed: stop the holders, delete the FencedResource and create it again"
                   fieldPath: .keys
                 - rule: "!has(self.keys) || self.boundary.type in ['None', 'PostgreSQL', 'Gateway']"
@@ -217,6 +217,7 @@ spec:
                     - rule: "!has(self.renewIntervalSeconds) || 3 * self.renewIntervalSeconds <= self.durationSeconds"
                       message: "leaves no room for two lost renewals: give at most a third of durationSeconds, or leave it out"
                       fieldPath: .renewIntervalSeconds
+                  x-kubernetes-preserve-unknown-fields: true
                 tokens:
                   default:
                     store: Status
@@ -250,6 +251,7 @@ spec:
                           message: "cannot decrease: tokens must keep increasing"
                           messageExpression: "'cannot decrease: set it to ' + oldSelf + ' or more'"
                   description: The sequence of fencing tokens.
+                  x-kubernetes-preserve-unknown-fields: true
                 boundary:
                   default:
                     type: None
@@ -294,6 +296,7 @@ spec:
                           required:
                             - name
                           description: Credentials of the issuer role, which can only advance the high-water mark. Required.
+                          x-kubernetes-preserve-unknown-fields: true
                         adminSecretRef:
                           type: object
                           properties:
@@ -312,6 +315,7 @@ spec:
                           required:
                             - name
                           description: "Credentials of the table owner. Required with manage: true, and not allowed otherwise."
+                          x-kubernetes-preserve-unknown-fields: true
                         manage:
                           default: false
                           description: "true: the controller installs the guard; false (default): it only verifies a manually installed guard."
@@ -371,6 +375,7 @@ spec:
                                 pattern: ^\P{Cc}+$
                             required:
                               - name
+                            x-kubernetes-preserve-unknown-fields: true
                           description: "Tables that reject writes with a stale token: 1 to 256."
                           x-kubernetes-list-type: map
                           x-kubernetes-list-map-keys:
@@ -384,6 +389,7 @@ spec:
                         - rule: self.manage == has(self.adminSecretRef)
                           message: "must be set if and only if manage is true: set both or neither"
                           fieldPath: .adminSecretRef
+                      x-kubernetes-preserve-unknown-fields: true
                     gateway:
                       type: object
                       properties:
@@ -458,6 +464,7 @@ spec:
                       required:
                         - upstream
                       description: An HTTP service behind the gateway. Required with type Gateway, and not allowed otherwise.
+                      x-kubernetes-preserve-unknown-fields: true
                     kubernetes:
                       type: object
                       properties:
@@ -490,6 +497,7 @@ spec:
                             x-kubernetes-validations:
                               - rule: "!self.apiVersion.startsWith('fenceline.dev/') && !self.apiVersion.startsWith('coordination.k8s.io/') && !(self.apiVersion == 'batch/v1' && self.resource == 'jobs')"
                                 message: "Jobs, Leases and Fenceline's own kinds cannot be guarded: remove this entry"
+                            x-kubernetes-preserve-unknown-fields: true
                           description: "Objects that can be changed or deleted only with the current token: 1 to 24. They need not exist yet."
                           x-kubernetes-list-type: map
                           x-kubernetes-list-map-keys:
@@ -499,6 +507,7 @@ spec:
                       required:
                         - objects
                       description: Objects in this cluster. Required with type Kubernetes, and not allowed otherwise.
+                      x-kubernetes-preserve-unknown-fields: true
                     s3:
                       type: object
                       properties:
@@ -539,6 +548,7 @@ spec:
                           required:
                             - name
                           description: "Secret with Fenceline's credentials: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN and ca.crt."
+                          x-kubernetes-preserve-unknown-fields: true
                         workerSecretRef:
                           type: object
                           properties:
@@ -550,6 +560,7 @@ spec:
                           required:
                             - name
                           description: "Secret with the workers' credentials, under the same keys. The probe uses it to check that workers cannot bypass the boundary. Default: none; the guarantee is then Advisory."
+                          x-kubernetes-preserve-unknown-fields: true
                         keepPublications:
                           description: "Number of earlier publications that a prune keeps and a holder can publish again: 0 to 50, default 3."
                           type: integer
@@ -562,6 +573,7 @@ spec:
                         - prefix
                         - secretRef
                       description: A prefix in an S3-compatible bucket. Required with type S3, and not allowed otherwise.
+                      x-kubernetes-preserve-unknown-fields: true
                   description: The system that makes writes durable and checks their fencing tokens.
                   x-kubernetes-validations:
                     - rule: (self.type == 'PostgreSQL') == has(self.postgresql)
@@ -585,6 +597,7 @@ spec:
                     - rule: self.type != 'S3' || self.advance == 'OnGrant'
                       message: must be OnGrant with type S3
                       fieldPath: .advance
+                  x-kubernetes-preserve-unknown-fields: true
                 keys:
                   type: object
                   properties:
@@ -603,6 +616,8 @@ spec:
                       maximum: 86400
                       format: int32
                   description: Gives the resource one lock per key, such as a tenant or shard. Every request must then name a key. Use {} for the defaults. Cannot be added or removed later.
+                  x-kubernetes-preserve-unknown-fields: true
+              x-kubernetes-preserve-unknown-fields: true
             status:
               type: object
               properties:
@@ -652,6 +667,7 @@ spec:
                     - token
                     - since
                   description: "The current holder; absent while the resource is free. Informational: the Lease is authoritative."
+                  x-kubernetes-preserve-unknown-fields: true
                 waiters:
                   description: Waiting attempts, summed over all replicas of the coordinator.
                   type: integer
@@ -698,6 +714,7 @@ spec:
                             - id
                             - waitedMs
                           description: One waiter.
+                          x-kubernetes-preserve-unknown-fields: true
                       beat:
                         description: Heartbeat counter. If it stops increasing, the replica is gone.
                         type: integer
@@ -707,6 +724,7 @@ spec:
                     required:
                       - count
                     description: One replica.
+                    x-kubernetes-preserve-unknown-fields: true
                 transfers:
                   description: "Recent ownership transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
@@ -759,6 +777,7 @@ spec:
                       - reason
                       - time
                     description: An ownership transfer.
+                    x-kubernetes-preserve-unknown-fields: true
                 earlierTransfers:
                   description: "Ownership transfers older than those in transfers, newest last: up to 10."
                   x-kubernetes-list-type: atomic
@@ -811,6 +830,7 @@ spec:
                       - reason
                       - time
                     description: An ownership transfer.
+                    x-kubernetes-preserve-unknown-fields: true
                 tokens:
                   description: Informational copies of values in the Lease and the token sequence.
                   type: object
@@ -835,6 +855,7 @@ spec:
                       enum:
                         - Status
                         - PostgreSQL
+                  x-kubernetes-preserve-unknown-fields: true
                 boundary:
                   description: Last observed state of the boundary.
                   type: object
@@ -863,6 +884,7 @@ spec:
                       required:
                         - fenced
                         - exempt
+                      x-kubernetes-preserve-unknown-fields: true
                     grantedMark:
                       type: string
                       pattern: ^(0|[1-9][0-9]{0,18})$
@@ -878,6 +900,7 @@ spec:
                       type: string
                       description: "When the boundary last rejected a stale write: RFC 3339."
                       format: date-time
+                  x-kubernetes-preserve-unknown-fields: true
                 conditions:
                   description: "Conditions of the resource: up to 16, one of each type."
                   x-kubernetes-list-type: map
@@ -923,7 +946,9 @@ spec:
                       - reason
                       - message
                     description: A status condition.
+                    x-kubernetes-preserve-unknown-fields: true
               description: "Observed state. Written only by Fenceline, and informational: the Lease determines ownership."
+              x-kubernetes-preserve-unknown-fields: true
           x-kubernetes-validations:
             - rule: self.spec.tokens.store == oldSelf.spec.tokens.store || oldSelf.?status.?tokens.?store.hasValue()
               message: "cannot be changed until status.tokens.store is set: configure the installation's database, upgrade its schema, and wait for the resource to become Ready"
@@ -1001,6 +1026,7 @@ spec:
               x-kubernetes-validations:
                 - rule: self == oldSelf
                   message: "cannot be changed: each resource has a sequence of its own"
+              x-kubernetes-preserve-unknown-fields: true
             status:
               type: object
               properties:
@@ -1035,6 +1061,34 @@ spec:
                   default: false
                   description: If true, the resource has moved to another store and no more tokens can be reserved here. Default false.
                   type: boolean
+                database:
+                  description: "With the PostgreSQL token store: the range that the database may issue. Tokens continue above it after a restore."
+                  type: object
+                  properties:
+                    server:
+                      type: string
+                      minLength: 1
+                      maxLength: 253
+                      description: "Identifies one run of the database server: 1 to 253 characters. A restart, failover or restore changes it."
+                    base:
+                      type: string
+                      pattern: ^(0|[1-9][0-9]{0,18})$
+                      description: "Upper bound of the tokens issued before this run: a decimal string."
+                      x-kubernetes-validations:
+                        - rule: size(self) < 19 || self <= '9223372036854775807'
+                          message: must not exceed the maximum token, 9223372036854775807
+                    limit:
+                      type: string
+                      pattern: ^(0|[1-9][0-9]{0,18})$
+                      description: "Upper bound of all tokens that the database has issued: a decimal string."
+                      x-kubernetes-validations:
+                        - rule: size(self) < 19 || self <= '9223372036854775807'
+                          message: must not exceed the maximum token, 9223372036854775807
+                  required:
+                    - server
+                    - base
+                    - limit
+                  x-kubernetes-preserve-unknown-fields: true
               required:
                 - base
                 - ceiling
@@ -1051,6 +1105,7 @@ spec:
                 - rule: self.issuer == oldSelf.issuer || (self.ceiling != oldSelf.ceiling && (size(self.ceiling) > size(oldSelf.ceiling) || (size(self.ceiling) == size(oldSelf.ceiling) && self.ceiling >= oldSelf.ceiling)))
                   message: "may change only together with a higher ceiling: two clusters never issue the same token"
                   fieldPath: .issuer
+              x-kubernetes-preserve-unknown-fields: true
           x-kubernetes-validations:
             - rule: "!has(oldSelf.status) || has(self.status)"
               message: "status.ceiling cannot be removed: tokens up to it may have been issued"
@@ -1224,12 +1279,13 @@ spec:
                 - rule: self.resource == oldSelf.resource
                   message: "cannot be changed: create a new FencedTask for another resource"
                   fieldPath: .resource
-                - rule: has(self.key) == has(oldSelf.key) && (!has(self.key) || self.key == oldSelf.key)
+                - rule: "!has(oldSelf.key) || has(self.key) && self.key == oldSelf.key"
                   message: "cannot be changed: create a new FencedTask for another key"
                   fieldPath: .key
                 - rule: "!has(self.key) || size(bytes(self.key)) <= 256 && !self.key.contains('\\x00')"
                   message: "is not a valid key: give 1 to 256 bytes of well-formed UTF-8 without NUL"
                   fieldPath: .key
+              x-kubernetes-preserve-unknown-fields: true
             status:
               type: object
               properties:
@@ -1334,6 +1390,7 @@ spec:
                     - sequence
                     - value
                     - token
+                  x-kubernetes-preserve-unknown-fields: true
                 attempts:
                   default: []
                   description: "The last attempts, newest last: up to 10."
@@ -1406,6 +1463,7 @@ spec:
                       - attemptId
                       - start
                     description: One attempt.
+                    x-kubernetes-preserve-unknown-fields: true
                 decision:
                   description: The most recent operator decision.
                   type: object
@@ -1440,6 +1498,7 @@ spec:
                     - by
                     - reason
                     - time
+                  x-kubernetes-preserve-unknown-fields: true
                 conditions:
                   description: "Conditions of the task: up to 16, one of each type."
                   x-kubernetes-list-type: map
@@ -1485,11 +1544,13 @@ spec:
                       - reason
                       - message
                     description: A status condition.
+                    x-kubernetes-preserve-unknown-fields: true
               required:
                 - state
                 - reason
                 - generation
               description: State of the task. Written only by Fenceline.
+              x-kubernetes-preserve-unknown-fields: true
           x-kubernetes-validations:
             - rule: size(self.metadata.name) <= 52
               message: "metadata.name: give at most 52 characters, to leave room for the suffix of its Job names"
@@ -1920,6 +1981,43 @@ webhooks:
             - kube-system
             - "fenceline-system"
 ---
+# Source: fenceline/templates/policies/added-keys.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: added-keys.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Allows spec.keys of a resource and spec.key of a task to be added only if an older CRD pruned them.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - UPDATE
+        resources:
+          - fencedresources
+          - fencedtasks
+  variables:
+    - name: isTask
+      expression: request.kind.kind == 'FencedTask'
+  validations:
+    - expression: variables.isTask || !('keys' in dyn(object).spec) || 'keys' in dyn(oldObject).spec || dyn(oldObject).metadata.?managedFields.orValue([]).exists(m, m[?'fieldsV1'][?'f:spec'][?'f:keys'].hasValue())
+      message: "spec.keys cannot be added or removed: stop the holders, delete the FencedResource and create it again"
+      reason: Invalid
+    - expression: variables.isTask || !('keys' in dyn(object).spec) || 'keys' in dyn(oldObject).spec || dyn(oldObject).?status.?holder.?display.orValue('(expired)').endsWith('(expired)')
+      message: "spec.keys cannot be restored while the resource is held as a single lock: stop the holder, then apply the manifest again"
+      reason: Invalid
+    - expression: "!variables.isTask || !('key' in dyn(object).spec) || 'key' in dyn(oldObject).spec || dyn(oldObject).metadata.?managedFields.orValue([]).exists(m, m[?'fieldsV1'][?'f:spec'][?'f:key'].hasValue())"
+      message: "spec.key cannot be changed: create a new FencedTask for another key"
+      reason: Invalid
+---
 # Source: fenceline/templates/policies/definition.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
@@ -1955,6 +2053,44 @@ spec:
     - expression: oldObject.metadata.name != 'fencedtasks.fenceline.dev' || oldObject.metadata.?annotations[?'fenceline.dev/confirm-delete'].orValue('') == 'fencedtasks.fenceline.dev'
       message: "deleting this CRD deletes every FencedTask with its result and checkpoint. To confirm: kubectl annotate crd fencedtasks.fenceline.dev fenceline.dev/confirm-delete=fencedtasks.fenceline.dev"
       reason: Forbidden
+---
+# Source: fenceline/templates/policies/fields.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: fields.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Rejects a new unknown spec field under strict field validation or server-side apply.
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - fencedresources
+          - fencedsequences
+          - fencedtasks
+  variables:
+    - name: after
+      expression: dyn(object)
+    - name: before
+      expression: "oldObject == null ? dyn({}) : dyn(oldObject)"
+    - name: added
+      expression: "request.kind.kind == 'FencedResource' ? variables.after[?'spec'].orValue({}).filter(k, !(k in ['suspend', 'lease', 'tokens', 'boundary', 'keys']) && !(k in variables.before[?'spec'].orValue({}))).map(k, 'spec.' + k) + variables.after[?'spec'][?'lease'].orValue({}).filter(k, !(k in ['durationSeconds', 'renewIntervalSeconds', 'lockDelaySeconds']) && !(k in variables.before[?'spec'][?'lease'].orValue({}))).map(k, 'spec.lease.' + k) + variables.after[?'spec'][?'tokens'].orValue({}).filter(k, !(k in ['store', 'reserve', 'floor']) && !(k in variables.before[?'spec'][?'tokens'].orValue({}))).map(k, 'spec.tokens.' + k) + variables.after[?'spec'][?'boundary'].orValue({}).filter(k, !(k in ['type', 'advance', 'postgresql', 'gateway', 'kubernetes', 's3']) && !(k in variables.before[?'spec'][?'boundary'].orValue({}))).map(k, 'spec.boundary.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'].orValue({}).filter(k, !(k in ['secretRef', 'adminSecretRef', 'manage', 'mode', 'connectionTokens', 'roles', 'enforcement', 'tables']) && !(k in variables.before[?'spec'][?'boundary'][?'postgresql'].orValue({}))).map(k, 'spec.boundary.postgresql.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'][?'secretRef'].orValue({}).filter(k, !(k in ['name', 'key']) && !(k in variables.before[?'spec'][?'boundary'][?'postgresql'][?'secretRef'].orValue({}))).map(k, 'spec.boundary.postgresql.secretRef.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'][?'adminSecretRef'].orValue({}).filter(k, !(k in ['name', 'key']) && !(k in variables.before[?'spec'][?'boundary'][?'postgresql'][?'adminSecretRef'].orValue({}))).map(k, 'spec.boundary.postgresql.adminSecretRef.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'][?'tables'].orValue([]).map(item, item.filter(k, !(k in ['schema', 'name', 'keyColumn']) && !(variables.before[?'spec'][?'boundary'][?'postgresql'][?'tables'].orValue([]).exists(old, k in old))).map(k, 'spec.boundary.postgresql.tables.*.' + k).join(', ')).filter(text, text != '') + variables.after[?'spec'][?'boundary'][?'gateway'].orValue({}).filter(k, !(k in ['upstream', 'idempotency', 'profile', 'upstreamHonoursKey', 'rejectedStatuses', 'undecidedStatuses', 'keySalt', 'requestLimitKiB', 'bodyLimitKiB', 'retentionHours']) && !(k in variables.before[?'spec'][?'boundary'][?'gateway'].orValue({}))).map(k, 'spec.boundary.gateway.' + k) + variables.after[?'spec'][?'boundary'][?'kubernetes'].orValue({}).filter(k, !(k in ['objects']) && !(k in variables.before[?'spec'][?'boundary'][?'kubernetes'].orValue({}))).map(k, 'spec.boundary.kubernetes.' + k) + variables.after[?'spec'][?'boundary'][?'kubernetes'][?'objects'].orValue([]).map(item, item.filter(k, !(k in ['apiVersion', 'resource', 'name']) && !(variables.before[?'spec'][?'boundary'][?'kubernetes'][?'objects'].orValue([]).exists(old, k in old))).map(k, 'spec.boundary.kubernetes.objects.*.' + k).join(', ')).filter(text, text != '') + variables.after[?'spec'][?'boundary'][?'s3'].orValue({}).filter(k, !(k in ['endpoint', 'region', 'addressing', 'bucket', 'prefix', 'secretRef', 'workerSecretRef', 'keepPublications']) && !(k in variables.before[?'spec'][?'boundary'][?'s3'].orValue({}))).map(k, 'spec.boundary.s3.' + k) + variables.after[?'spec'][?'boundary'][?'s3'][?'secretRef'].orValue({}).filter(k, !(k in ['name']) && !(k in variables.before[?'spec'][?'boundary'][?'s3'][?'secretRef'].orValue({}))).map(k, 'spec.boundary.s3.secretRef.' + k) + variables.after[?'spec'][?'boundary'][?'s3'][?'workerSecretRef'].orValue({}).filter(k, !(k in ['name']) && !(k in variables.before[?'spec'][?'boundary'][?'s3'][?'workerSecretRef'].orValue({}))).map(k, 'spec.boundary.s3.workerSecretRef.' + k) + variables.after[?'spec'][?'keys'].orValue({}).filter(k, !(k in ['maxLive', 'idleSeconds']) && !(k in variables.before[?'spec'][?'keys'].orValue({}))).map(k, 'spec.keys.' + k) : request.kind.kind == 'FencedSequence' ? variables.after[?'spec'].orValue({}).filter(k, !(k in ['resource']) && !(k in variables.before[?'spec'].orValue({}))).map(k, 'spec.' + k) : request.kind.kind == 'FencedTask' ? variables.after[?'spec'].orValue({}).filter(k, !(k in ['resource', 'key', 'jobTemplate', 'maxAttempts', 'maxAttemptsWithoutProgress', 'backoffSeconds', 'maxBackoffSeconds', 'onInterruptedExit', 'activeDeadlineSeconds', 'progressDeadlineSeconds', 'resume', 'ttlSecondsAfterFinished', 'suspend']) && !(k in variables.before[?'spec'].orValue({}))).map(k, 'spec.' + k) : []"
+  validations:
+    - expression: size(variables.added) == 0 || !(request.options.?fieldValidation.orValue('Warn') == 'Strict' || dyn(object).metadata.?managedFields.orValue([]).exists(m, m.operation == 'Apply' && m.?manager == request.options.?fieldManager))
+      messageExpression: "'unknown field ' + variables.added[0] + ': correct its name, or remove it'"
+      message: "the spec has an unknown field: correct its name, or remove it"
+      reason: Invalid
 ---
 # Source: fenceline/templates/policies/guarded-objects.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
@@ -2841,6 +2977,43 @@ spec:
     - expression: variables.wait == 'Start' || !has(object.spec.strategy) || object.spec.strategy.?type.orValue('') == 'Recreate' || has(object.spec.strategy.rollingUpdate) && has(object.spec.strategy.rollingUpdate.maxSurge) && string(object.spec.strategy.rollingUpdate.maxSurge) in ['0', '0%']
       message: "its rollout will deadlock: the new pod waits for the resource of the old one, which is kept until the new one is ready. Set strategy to Recreate, maxSurge to 0, or fenceline.dev/wait to Start"
 ---
+# Source: fenceline/templates/policies/warn-fields.yaml
+# Generated from src/api and src/manifests by `npm run generate`: change it there.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: warn-fields.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+  annotations:
+    kubernetes.io/description: Warns about a new unknown spec field in a request without strict field validation.
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups:
+          - fenceline.dev
+        apiVersions:
+          - v1alpha1
+        operations:
+          - CREATE
+          - UPDATE
+        resources:
+          - fencedresources
+          - fencedsequences
+          - fencedtasks
+  variables:
+    - name: after
+      expression: dyn(object)
+    - name: before
+      expression: "oldObject == null ? dyn({}) : dyn(oldObject)"
+    - name: added
+      expression: "request.kind.kind == 'FencedResource' ? variables.after[?'spec'].orValue({}).filter(k, !(k in ['suspend', 'lease', 'tokens', 'boundary', 'keys']) && !(k in variables.before[?'spec'].orValue({}))).map(k, 'spec.' + k) + variables.after[?'spec'][?'lease'].orValue({}).filter(k, !(k in ['durationSeconds', 'renewIntervalSeconds', 'lockDelaySeconds']) && !(k in variables.before[?'spec'][?'lease'].orValue({}))).map(k, 'spec.lease.' + k) + variables.after[?'spec'][?'tokens'].orValue({}).filter(k, !(k in ['store', 'reserve', 'floor']) && !(k in variables.before[?'spec'][?'tokens'].orValue({}))).map(k, 'spec.tokens.' + k) + variables.after[?'spec'][?'boundary'].orValue({}).filter(k, !(k in ['type', 'advance', 'postgresql', 'gateway', 'kubernetes', 's3']) && !(k in variables.before[?'spec'][?'boundary'].orValue({}))).map(k, 'spec.boundary.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'].orValue({}).filter(k, !(k in ['secretRef', 'adminSecretRef', 'manage', 'mode', 'connectionTokens', 'roles', 'enforcement', 'tables']) && !(k in variables.before[?'spec'][?'boundary'][?'postgresql'].orValue({}))).map(k, 'spec.boundary.postgresql.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'][?'secretRef'].orValue({}).filter(k, !(k in ['name', 'key']) && !(k in variables.before[?'spec'][?'boundary'][?'postgresql'][?'secretRef'].orValue({}))).map(k, 'spec.boundary.postgresql.secretRef.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'][?'adminSecretRef'].orValue({}).filter(k, !(k in ['name', 'key']) && !(k in variables.before[?'spec'][?'boundary'][?'postgresql'][?'adminSecretRef'].orValue({}))).map(k, 'spec.boundary.postgresql.adminSecretRef.' + k) + variables.after[?'spec'][?'boundary'][?'postgresql'][?'tables'].orValue([]).map(item, item.filter(k, !(k in ['schema', 'name', 'keyColumn']) && !(variables.before[?'spec'][?'boundary'][?'postgresql'][?'tables'].orValue([]).exists(old, k in old))).map(k, 'spec.boundary.postgresql.tables.*.' + k).join(', ')).filter(text, text != '') + variables.after[?'spec'][?'boundary'][?'gateway'].orValue({}).filter(k, !(k in ['upstream', 'idempotency', 'profile', 'upstreamHonoursKey', 'rejectedStatuses', 'undecidedStatuses', 'keySalt', 'requestLimitKiB', 'bodyLimitKiB', 'retentionHours']) && !(k in variables.before[?'spec'][?'boundary'][?'gateway'].orValue({}))).map(k, 'spec.boundary.gateway.' + k) + variables.after[?'spec'][?'boundary'][?'kubernetes'].orValue({}).filter(k, !(k in ['objects']) && !(k in variables.before[?'spec'][?'boundary'][?'kubernetes'].orValue({}))).map(k, 'spec.boundary.kubernetes.' + k) + variables.after[?'spec'][?'boundary'][?'kubernetes'][?'objects'].orValue([]).map(item, item.filter(k, !(k in ['apiVersion', 'resource', 'name']) && !(variables.before[?'spec'][?'boundary'][?'kubernetes'][?'objects'].orValue([]).exists(old, k in old))).map(k, 'spec.boundary.kubernetes.objects.*.' + k).join(', ')).filter(text, text != '') + variables.after[?'spec'][?'boundary'][?'s3'].orValue({}).filter(k, !(k in ['endpoint', 'region', 'addressing', 'bucket', 'prefix', 'secretRef', 'workerSecretRef', 'keepPublications']) && !(k in variables.before[?'spec'][?'boundary'][?'s3'].orValue({}))).map(k, 'spec.boundary.s3.' + k) + variables.after[?'spec'][?'boundary'][?'s3'][?'secretRef'].orValue({}).filter(k, !(k in ['name']) && !(k in variables.before[?'spec'][?'boundary'][?'s3'][?'secretRef'].orValue({}))).map(k, 'spec.boundary.s3.secretRef.' + k) + variables.after[?'spec'][?'boundary'][?'s3'][?'workerSecretRef'].orValue({}).filter(k, !(k in ['name']) && !(k in variables.before[?'spec'][?'boundary'][?'s3'][?'workerSecretRef'].orValue({}))).map(k, 'spec.boundary.s3.workerSecretRef.' + k) + variables.after[?'spec'][?'keys'].orValue({}).filter(k, !(k in ['maxLive', 'idleSeconds']) && !(k in variables.before[?'spec'][?'keys'].orValue({}))).map(k, 'spec.keys.' + k) : request.kind.kind == 'FencedSequence' ? variables.after[?'spec'].orValue({}).filter(k, !(k in ['resource']) && !(k in variables.before[?'spec'].orValue({}))).map(k, 'spec.' + k) : request.kind.kind == 'FencedTask' ? variables.after[?'spec'].orValue({}).filter(k, !(k in ['resource', 'key', 'jobTemplate', 'maxAttempts', 'maxAttemptsWithoutProgress', 'backoffSeconds', 'maxBackoffSeconds', 'onInterruptedExit', 'activeDeadlineSeconds', 'progressDeadlineSeconds', 'resume', 'ttlSecondsAfterFinished', 'suspend']) && !(k in variables.before[?'spec'].orValue({}))).map(k, 'spec.' + k) : []"
+  validations:
+    - expression: size(variables.added) == 0 || request.options.?fieldValidation.orValue('Warn') == 'Ignore' || request.options.?fieldValidation.orValue('Warn') == 'Strict' || dyn(object).metadata.?managedFields.orValue([]).exists(m, m.operation == 'Apply' && m.?manager == request.options.?fieldManager)
+      messageExpression: "'unknown field ' + variables.added[0] + ': correct its name, or remove it'"
+      message: "the spec has an unknown field: correct its name, or remove it"
+---
 # Source: fenceline/templates/policies/warn-jobs.yaml
 # Generated from src/api and src/manifests by `npm run generate`: change it there.
 apiVersion: admissionregistration.k8s.io/v1
@@ -3066,6 +3239,18 @@ spec:
     - expression: has(object.spec.onInterruptedExit) || oldObject != null && object.spec == oldObject.spec
       message: "spec.onInterruptedExit is not set: if the application exits 0 after an eviction, the task succeeds even though its work may be unfinished. Set it to Succeed, Retry or Reconcile"
 ---
+# Source: fenceline/templates/policies/added-keys.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: added-keys.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: added-keys.fenceline.dev
+  validationActions:
+    - Deny
+---
 # Source: fenceline/templates/policies/definition.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -3075,6 +3260,18 @@ metadata:
     app.kubernetes.io/name: fenceline
 spec:
   policyName: definition.fenceline.dev
+  validationActions:
+    - Deny
+---
+# Source: fenceline/templates/policies/fields.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: fields.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: fields.fenceline.dev
   validationActions:
     - Deny
 ---
@@ -3279,6 +3476,18 @@ metadata:
     app.kubernetes.io/name: fenceline
 spec:
   policyName: warn-deployments.fenceline.dev
+  validationActions:
+    - Warn
+---
+# Source: fenceline/templates/policies/warn-fields.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: warn-fields.fenceline.dev
+  labels:
+    app.kubernetes.io/name: fenceline
+spec:
+  policyName: warn-fields.fenceline.dev
   validationActions:
     - Warn
 ---

@@ -168,6 +168,12 @@ export const checks = {
     title: "the controller and gateway pods run the build that matches the chart and the CRDs",
     reads: "`fenceline_build_info` of each pod (`pods/proxy`), annotations of the Service and the CRDs",
   },
+  FL026: {
+    group: "Resources",
+    title: "no resource or task has lost a spec field, or has an unknown one",
+    reads: "specs and managed fields of FencedResources and FencedTasks",
+    events: ["FieldsLost"],
+  },
 } as const satisfies Record<`FL${string}`, CheckText>;
 
 export type CheckCode = keyof typeof checks;

@@ -16,6 +16,7 @@ import {
 import { boundarySpec } from "./boundary-spec.ts";
 import { keysRules, keysSpec } from "./keys-spec.ts";
 import { objectMetaSchema } from "./k8s.ts";
+import { type LostFields, prunableFields, withLostFields } from "./lost-fields.ts";
 import { guarantees } from "../core/resource.ts";
 import { conditionTypes, reconciliationCondition } from "./names.ts";
 import { maxDisplayTextLength } from "./text.ts";
@@ -307,10 +308,11 @@ const fencedResource = defineObjectSchema("FencedResource", {
   status: status.optional().catch(undefined),
 });
 
-export type FencedResource = z.infer<typeof fencedResource>;
+export type FencedResource = z.infer<typeof fencedResource> & LostFields;
 
 /**
  * Parses an object from the API server, dropping unknown fields.
  * @throws ZodError if it is invalid.
  */
-export const parseFencedResource = (value: unknown): FencedResource => fencedResource.parse(value);
+export const parseFencedResource = (value: unknown): FencedResource =>
+  withLostFields(fencedResource.parse(value), value, prunableFields.FencedResource);

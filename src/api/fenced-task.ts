@@ -17,6 +17,7 @@ import {
   wideOnly,
 } from "./crd.ts";
 import { objectMetaSchema } from "./k8s.ts";
+import { interruptedExitField, type LostFields, prunableFields, withLostFields } from "./lost-fields.ts";
 import { taskConditionTypes } from "./names.ts";
 import { nameText } from "./text.ts";
 
@@ -100,7 +101,8 @@ export const fencedTaskSpec = z
         fieldPath: ".resource",
       },
       {
-        rule: "has(self.key) == has(oldSelf.key) && (!has(self.key) || self.key == oldSelf.key)",
+        // An admission policy rejects the addition, unless an older CRD pruned the field.
+        rule: "!has(oldSelf.key) || has(self.key) && self.key == oldSelf.key",
         message: "cannot be changed: create a new FencedTask for another key",
         fieldPath: ".key",
       },
@@ -273,10 +275,15 @@ const fencedTask = defineObjectSchema("FencedTask", {
   status: status.optional(),
 });
 
-export type FencedTask = z.infer<typeof fencedTask>;
+export type FencedTask = z.infer<typeof fencedTask> & LostFields;
+
+/** The spec to act on. An `onInterruptedExit` that was lost may have had any value, so an operator has to decide. */
+export const readSafeSpec = ({ spec, lostFields }: FencedTask): FencedTaskSpec =>
+  lostFields?.includes(interruptedExitField) ? { ...spec, onInterruptedExit: "Reconcile" } : spec;
 
 /**
  * Parses an object from the API server, dropping unknown fields.
  * @throws ZodError if it is invalid.
  */
-export const parseFencedTask = (value: unknown): FencedTask => fencedTask.parse(value);
+export const parseFencedTask = (value: unknown): FencedTask =>
+  withLostFields(fencedTask.parse(value), value, prunableFields.FencedTask);

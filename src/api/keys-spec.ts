@@ -26,7 +26,8 @@ export const keysSpec = z
 /** Rules on `spec`. */
 export const keysRules: Rule[] = [
   {
-    rule: "has(self.keys) == has(oldSelf.keys)",
+    // An admission policy rejects the addition, unless an older CRD pruned the field.
+    rule: "has(self.keys) || !has(oldSelf.keys)",
     message: "cannot be added or removed: stop the holders, delete the FencedResource and create it again",
     fieldPath: ".keys",
   },

@@ -109,7 +109,15 @@ export const reconciliationCondition = { type: "NeedsReconciliation", reason: "E
 
 /** The reasons of each condition. The first in each list applies when it is `True`. */
 export const conditionReasons = {
-  Ready: ["Ready", "Suspended", "InvalidSpec", "LeaseNotBound", "BoundaryNotGuarded", "TokensNotConsistent"],
+  Ready: [
+    "Ready",
+    "Suspended",
+    "InvalidSpec",
+    "FieldsLost",
+    "LeaseNotBound",
+    "BoundaryNotGuarded",
+    "TokensNotConsistent",
+  ],
   LeaseBound: ["Bound", "LeaseMissing", "ForeignLease", "NewerFormat", "LeaseRefused"],
   BoundaryGuarded: [
     "Guarded",
@@ -124,6 +132,7 @@ export const conditionReasons = {
     "SecretInvalid",
     "LoginForbidden",
     "IssuerMismatch",
+    "FieldsLost",
   ],
   TokensConsistent: [
     "Consistent",
@@ -184,6 +193,7 @@ export const eventTypes = {
   ResourceMissing: "Warning",
   InterruptedExit: "Warning",
   TaskRestored: "Warning",
+  FieldsLost: "Warning",
   EffectOnItsWay: "Normal",
 } as const satisfies Record<string, "Normal" | "Warning">;
 export type EventReason = keyof typeof eventTypes;

@@ -18,7 +18,7 @@ const findBoundaryError = (status: FencedResource["status"]): string | undefined
 };
 
 /** Converts a FencedResource to the protocol's view of it, with defaults applied. */
-export const resourceSpec = ({ metadata, spec, status }: FencedResource): ResourceSpec => ({
+export const resourceSpec = ({ metadata, spec, status, lostFields }: FencedResource): ResourceSpec => ({
   namespace: metadata.namespace,
   name: metadata.name,
   uid: metadata.uid,
@@ -32,6 +32,7 @@ export const resourceSpec = ({ metadata, spec, status }: FencedResource): Resour
   store: spec.tokens.store,
   guarantee: status?.guarantee ?? "Advisory",
   keys: spec.keys,
+  lostFields,
   boundary: {
     type: spec.boundary.type,
     advance: spec.boundary.advance,

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { describeLostFields } from "../api/lost-fields.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import type { BoundaryType } from "../api/boundary-spec.ts";
 import type { Boundaries } from "./access.ts";
@@ -32,6 +33,9 @@ const boundaryHash = (leaseUid: string, resource: ResourceSpec, through: string)
 export const makeBoundaries = (drivers: Drivers): Boundaries => ({
   async find(resource, leaseUid, options = {}) {
     const { type, advance } = resource.boundary;
+    // An incomplete spec would change the guard, or turn a keyed resource into a single lock.
+    if (resource.lostFields !== undefined)
+      return { kind: "unready", reason: "FieldsLost", message: describeLostFields(resource.lostFields) };
     if (type === "None") return { kind: "none", hash: undefined };
     const driver = drivers[type];
     if (driver === undefined)

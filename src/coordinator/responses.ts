@@ -1,3 +1,4 @@
+import { keysField } from "../api/lost-fields.ts";
 import type { ProblemCode, ProblemExtras } from "../api/problem.ts";
 import type { HolderId, LeaseView } from "../core/lease.ts";
 import type { Guarantee, ResourceSpec } from "../core/resource.ts";
@@ -28,6 +29,8 @@ export const unknownResource = (key: string): Refusal =>
 /** A keyed resource requires a key, and no other resource accepts one. */
 export const keyMismatch = (resource: ResourceSpec, key: string | undefined): Refusal | undefined => {
   if ((resource.keys === undefined) === (key === undefined)) return undefined;
+  // Holders of keys must be able to renew and release. The boundary registry rejects every grant.
+  if (resource.lostFields?.includes(keysField)) return undefined;
   const detail =
     key === undefined
       ? "has one lock per key (spec.keys): give a key"

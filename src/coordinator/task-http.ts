@@ -4,7 +4,7 @@
  */
 import type { FastifyRequest } from "fastify";
 import { maxCheckpointBodyBytes } from "../api/agent-config.ts";
-import { type FencedTask, readLimits } from "../api/fenced-task.ts";
+import { type FencedTask, readLimits, readSafeSpec } from "../api/fenced-task.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import * as api from "../api/task-http.ts";
@@ -146,7 +146,8 @@ export const addTaskRoutes = (
     const found =
       namespaces?.includes(ref.namespace) === false ? undefined : await client.get(fencedTaskKind, ref);
     if (found?.outcome !== "found") throw new ProblemError(unknownTask(key));
-    const { spec, status } = found.object;
+    const { status } = found.object;
+    const spec = readSafeSpec(found.object);
     const resource = getTaskLock(found.object);
     targets.set(request, { task: key, resource: keyOf(resource), identity: who.identity });
     const refused = await auth.authorize(who, verb, resource);

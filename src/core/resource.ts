@@ -22,6 +22,8 @@ export interface ResourceSpec {
   guarantee: Guarantee;
   /** Set if the resource has one lock per key. */
   keys?: { maxLive: number; idleSeconds: number } | undefined;
+  /** Spec fields that an older CRD pruned. While any is missing, the spec is not what the user declared. */
+  lostFields?: readonly string[] | undefined;
   boundary: {
     /** `None`, or a type in the boundary registry. */
     type: string;

@@ -2,6 +2,7 @@
 import type { FastifyRequest } from "fastify";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { Verb } from "../api/names.ts";
+import { describeLostFields } from "../api/lost-fields.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import { isAllowed } from "../runtime/http/destinations.ts";
 import { ProblemError } from "../runtime/http/server.ts";
@@ -19,6 +20,8 @@ export interface AdmissionDeps {
   ): Promise<Problem | { user: string }>;
   /** The resource's `spec.boundary.gateway`; undefined if the resource does not exist or has no gateway boundary. */
   specOf(resource: Target["resource"]): GatewaySpec | undefined;
+  /** The spec fields that an older CRD pruned from the resource, if any. */
+  findLostFields?(resource: Target["resource"]): readonly string[] | undefined;
   /** Upstreams that the installation allows. */
   allowed: readonly string[];
   /** Custom profiles configured for this installation. */
@@ -92,6 +95,10 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
           resource,
         }),
       );
+    // Another profile or key salt could repeat a side effect.
+    const lost = deps.findLostFields?.({ namespace, name });
+    if (lost !== undefined)
+      throw new ProblemError(problem("not_ready", `${resource}: ${describeLostFields(lost)}`, { resource }));
     const before = known.get(spec);
     if (before !== undefined) return before;
     const found = read(resource, spec);

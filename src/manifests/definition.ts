@@ -1,8 +1,17 @@
 /** Builds a CustomResourceDefinition from zod schemas. */
 import { z } from "zod";
 import { type Definition, rules } from "../api/crd.ts";
+import { fencedResourceDefinition } from "../api/fenced-resource.ts";
+import { fencedSequenceDefinition } from "../api/fenced-sequence.ts";
+import { fencedTaskDefinition } from "../api/fenced-task.ts";
 import { group, version } from "../api/names.ts";
 import { releaseVersion, versionAnnotation } from "../api/release.ts";
+
+export const definitions: readonly Definition[] = [
+  fencedResourceDefinition,
+  fencedSequenceDefinition,
+  fencedTaskDefinition,
+];
 
 /** A JSON object as it is written to YAML. */
 export type JsonSchema = { [key: string]: unknown };
@@ -15,6 +24,8 @@ const openApi = (schema: z.ZodType): JsonSchema => {
     override: ({ jsonSchema }) => {
       delete jsonSchema.propertyNames;
       if ("x-kubernetes-preserve-unknown-fields" in jsonSchema) delete jsonSchema.additionalProperties;
+      // A rollback to this version must not prune the fields of a later one. field-policies.ts catches misspelled ones.
+      if (jsonSchema.properties !== undefined) jsonSchema["x-kubernetes-preserve-unknown-fields"] = true;
       if (jsonSchema.type !== "integer") return;
       jsonSchema.format ??= "int32";
       if (jsonSchema.format !== "int64") return;
@@ -24,6 +35,27 @@ const openApi = (schema: z.ZodType): JsonSchema => {
   });
   return rest;
 };
+
+/** An object with declared fields in a spec. */
+export interface SpecSection {
+  /** Its path below `spec`, where `*` stands for the items of a list. */
+  names: readonly string[];
+  fields: readonly string[];
+}
+
+interface SchemaNode {
+  properties?: Record<string, SchemaNode>;
+  items?: SchemaNode;
+}
+
+const listSections = ({ properties, items }: SchemaNode, names: readonly string[]): SpecSection[] => {
+  if (items !== undefined) return listSections(items, [...names, "*"]);
+  if (properties === undefined) return [];
+  const nested = Object.entries(properties).flatMap(([name, child]) => listSections(child, [...names, name]));
+  return [{ names, fields: Object.keys(properties) }, ...nested];
+};
+
+export const listSpecSections = ({ spec }: Definition): SpecSection[] => listSections(openApi(spec), []);
 
 export const customResourceDefinition = (definition: Definition) => ({
   apiVersion: "apiextensions.k8s.io/v1",

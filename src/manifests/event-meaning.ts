@@ -37,6 +37,7 @@ export const eventMeaning: Readonly<Record<EventReason, string>> = {
   PodNotRunning: "the pod of an attempt cannot be scheduled, or one of its containers cannot run",
   ResourceMissing: "the FencedResource of a task does not exist or has no Lease",
   InterruptedExit: "an application exited 0 after it was told to stop, and `onInterruptedExit` is not set",
+  FieldsLost: "an older CRD removed spec fields: apply the original manifest again",
   TaskRestored: "the status of a task was rebuilt after a restore from a backup",
   EffectOnItsWay:
     "a side effect of the previous attempt is still in flight: the next attempt waits for its outcome",

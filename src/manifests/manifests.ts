@@ -1,19 +1,9 @@
 /** Generates the YAML in `crds/` and `deploy/policies/`. */
 import { Document } from "yaml";
-import { type Definition } from "../api/crd.ts";
-import { customResourceDefinition, type JsonSchema } from "./definition.ts";
-import { fencedResourceDefinition } from "../api/fenced-resource.ts";
-import { fencedSequenceDefinition } from "../api/fenced-sequence.ts";
-import { fencedTaskDefinition } from "../api/fenced-task.ts";
+import { customResourceDefinition, definitions, type JsonSchema } from "./definition.ts";
 import { imageRepository } from "../api/injection.ts";
 import { group, systemAccount, systemNamespace } from "../api/names.ts";
 import { policies } from "./policies.ts";
-
-export const definitions: readonly Definition[] = [
-  fencedResourceDefinition,
-  fencedSequenceDefinition,
-  fencedTaskDefinition,
-];
 
 export const notice = "Generated from src/api and src/manifests by `npm run generate`: change it there.";
 

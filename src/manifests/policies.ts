@@ -8,6 +8,7 @@
 import { backupAnnotation } from "../api/backup.ts";
 import { type JsonSchema } from "./definition.ts";
 import { confirmDelete, group, taskLabel, version } from "../api/names.ts";
+import { fieldPolicies } from "./field-policies.ts";
 import { keyPolicies } from "./key-policies.ts";
 import { leasePolicy, ownLeasePolicy } from "./lease-policies.ts";
 import { guardedObjectPolicy, objectListPolicy } from "./object-policies.ts";
@@ -251,6 +252,7 @@ export const policies = (options: PolicyOptions): { name: string; objects: JsonS
     resourcePolicy(),
     taskPolicy(),
     taskWarningPolicy(),
+    ...fieldPolicies(),
     ownObjectPolicy(ours),
     ownJobPolicy(ours),
     guardedObjectPolicy(ours),

@@ -170,6 +170,7 @@ const openGateway = async (
     upstreams,
     authorize: authorizeBy(makeAuth({ client, clock })),
     specOf: (resource) => resources.get(resource)?.spec.boundary.gateway,
+    findLostFields: (resource) => resources.get(resource)?.lostFields,
     allowed: config.allowedUpstreams,
     profiles: config.profiles,
     metrics,

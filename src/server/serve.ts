@@ -176,7 +176,10 @@ const campaign = (
         watchHolderPods({ ...shared, cache, resources: watches.resources, namespaces, onPod }, signal),
         annotateSequences({ ...shared, resources: watches.resources }, signal),
         config.tasks &&
-          runTasks({ ...shared, namespaces, tasks, observed: cache, resources: taskResources }, signal),
+          runTasks(
+            { ...shared, events, namespaces, tasks, observed: cache, resources: taskResources },
+            signal,
+          ),
       ]);
     },
   }).run(candidacy.signal);

@@ -4,7 +4,7 @@
  * once.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { FencedTask, FencedTaskStatus } from "../api/fenced-task.ts";
+import { type FencedTask, type FencedTaskStatus, readSafeSpec } from "../api/fenced-task.ts";
 import { apiVersion } from "../api/names.ts";
 import { hasEnded, isWorking, stepTask, type Task, type TaskMessage } from "../core/task.ts";
 import { errorOf } from "../core/message.ts";
@@ -78,7 +78,8 @@ export const makeTasks = ({ client, clock, events, metrics, resources, log }: Ta
     const regarding = { apiVersion, kind: "FencedTask", namespace, name, uid };
     if (needsRestore(object))
       events.record({ regarding, reason: "TaskRestored", note: `restored from a backup as ${before.state}` });
-    for (const event of taskEvents(before, after, object.spec)) events.record({ regarding, ...event });
+    for (const event of taskEvents(before, after, readSafeSpec(object)))
+      events.record({ regarding, ...event });
     metrics.taskRefusalsTotal.inc(after.refusals - before.refusals);
     if (after.state !== before.state && hasEnded(after)) metrics.taskResultsTotal.inc({ state: after.state });
     if (after.state !== before.state && (after.state === "Succeeded" || after.state === "Failed"))

@@ -34,6 +34,7 @@ export const leadTasks = (
     {
       ...needed,
       namespaces: undefined,
+      events: { record: () => {} },
       client,
       tasks: tasksFor(needed),
       leases: makeLeases(client),

@@ -27,6 +27,7 @@ import {
   serviceAccountKind,
   serviceKind,
 } from "./cluster.ts";
+import { checkFields } from "./fields.ts";
 import { InconclusiveCheckError, error, type CheckFinding } from "./finding.ts";
 import {
   checkCrds,
@@ -246,6 +247,7 @@ const checkRunners: Record<CheckCode, CheckRunner> = {
   FL023: checkGuardedObjects,
   FL024: (cluster, { worker = "" }) => checkObjectWorker(cluster, worker),
   FL025: checkBuilds,
+  FL026: checkFields,
 };
 
 export interface CheckReport {

@@ -1,10 +1,9 @@
 /** Pure functions that evaluate the state of the cluster and the installation and return findings. */
-import { customResourceDefinition, type JsonSchema } from "../../manifests/definition.ts";
+import { definitions, customResourceDefinition, type JsonSchema } from "../../manifests/definition.ts";
 import { webhookName } from "../../api/injection.ts";
 import type { WebhookConfiguration } from "../../api/k8s.ts";
 import { systemAccount } from "../../api/names.ts";
 import type { WallTime } from "../../core/time.ts";
-import { definitions } from "../../manifests/manifests.ts";
 import { policies } from "../../manifests/policies.ts";
 import { injectionWebhook } from "../../manifests/webhook.ts";
 import { readCertificate, splitBundle } from "../../runtime/tls/x509.ts";

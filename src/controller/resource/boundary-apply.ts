@@ -319,6 +319,8 @@ export const reconcileBoundary = async (
       reason: findings.reason,
       note: `${findings.message}; no tokens are granted until it is reachable`,
     });
+  if (typeof findings !== "string" && findings.reason === "FieldsLost" && findings.reason !== before)
+    events.push({ reason: findings.reason, note: `no tokens are granted because ${findings.message}` });
   if (seen.refusedStale > 0n)
     events.push(rejectionEvent(seen.refusedStale, context.resource.keys ? undefined : mark));
   return { ...result, events };

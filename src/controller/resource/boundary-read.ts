@@ -60,7 +60,8 @@ const resolveAccess = async (
   { deps, object, resource, memory, signal }: ReconcileContext,
   leaseUid: string,
 ): Promise<BoundaryAccess> => {
-  const of = `${object.metadata.generation}/${leaseUid}`;
+  // Pruning changes the spec without changing its generation.
+  const of = `${object.metadata.generation}/${leaseUid}/${object.lostFields?.length}`;
   const at = deps.clock.mono();
   if (memory.access?.of === of && elapsed(memory.access.at, at) < checkIntervalMs) return memory.access.found;
   const access = await deps.boundaries.find(resource, leaseUid, { fresh: true, signal });

@@ -1,6 +1,6 @@
 /** Pure functions that turn reconcile findings into a resource's conditions. */
 import type { BoundaryFailure } from "../../boundary/access.ts";
-import { findConditionCode, withCode } from "../../api/checks.ts";
+import { findConditionCode, findEventCode, withCode } from "../../api/checks.ts";
 import type { Condition } from "../../api/crd.ts";
 import {
   type ConditionReason,
@@ -53,7 +53,10 @@ const falseCondition = (
 ): ConditionState => ({
   status: "False",
   reason,
-  message: withCode(findConditionCode(type), message),
+  message: withCode(
+    reason === "FieldsLost" ? findEventCode(reason, "FencedResource") : findConditionCode(type),
+    message,
+  ),
 });
 
 const conditionStates = (found: Findings, guarantee: Guarantee): Record<ConditionType, ConditionState> => ({
@@ -79,6 +82,8 @@ const ready = (
   { invalid, suspended, lease, tokens, boundary }: Findings,
   guarantee: Guarantee,
 ): ConditionState => {
+  if (typeof boundary !== "string" && boundary.reason === "FieldsLost")
+    return falseCondition("Ready", boundary);
   if (invalid !== undefined) return notReady("InvalidSpec", invalid);
   if (lease !== undefined) return notReady("LeaseNotBound", lease.message, "LeaseBound");
   if (tokens !== undefined) return notReady("TokensNotConsistent", tokens.message, "TokensConsistent");

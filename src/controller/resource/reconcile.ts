@@ -1,5 +1,6 @@
 /** Reconciles one resource in five steps: Lease, sequence, boundary, guarantee and status. */
 import type { FencedResource } from "../../api/fenced-resource.ts";
+import { requiredFormat } from "../../core/keyed-lease.ts";
 import { after, elapsed, type MonoTime } from "../../core/time.ts";
 import { timingProblem } from "../../core/timing.ts";
 import type { Reconciled } from "../../kube/work-queue.ts";
@@ -46,7 +47,10 @@ export const reconcileResource = async (context: ReconcileContext): Promise<Reco
   const bound = binding.kind === "bound" ? binding.lease : undefined;
   // Read the boundary first: its high-water mark is a lower bound for the sequence.
   const seen = await readBoundary(context, bound);
-  const hasKeys = resource.keys !== undefined;
+  // If spec.keys was pruned, the Lease still shows whether the tokens are those of keys.
+  const hasKeys =
+    resource.keys !== undefined ||
+    (resource.lostFields !== undefined && requiredFormat(bound?.view.boundary) > 1);
   const sequence = await (hasKeys ? reconcileKeyedSequence : reconcileSequence)(context, bound, seen.mark);
   const boundary = await reconcileBoundary(context, seen, sequence);
   const { guarantee, open, openCause, consequence, scope, events } = await reconcileGuarantee(

@@ -1,10 +1,12 @@
 /** The FencedTask controller. The leader creates Jobs and records attempt outcomes. */
 import type { FencedTask } from "../../api/fenced-task.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
-import { taskLabel } from "../../api/names.ts";
+import { describeLostFields, taskKeyField } from "../../api/lost-fields.ts";
+import { apiVersion, taskLabel } from "../../api/names.ts";
 import { isStalled } from "../../core/task-retry.ts";
 import { taskStates } from "../../core/task.ts";
 import type { Change } from "../../kube/cache.ts";
+import type { EventRecorder } from "../../kube/events.ts";
 import { attemptPodKind, fencedTaskKind, jobKind } from "../../kube/kinds.ts";
 import { keyOf } from "../../kube/leases.ts";
 import { makeQueue, type Reconciled } from "../../kube/work-queue.ts";
@@ -24,6 +26,7 @@ export interface TaskControllerDeps extends TaskDeps {
   /** Undefined means all namespaces. */
   namespaces: readonly string[] | undefined;
   random: Random;
+  events: Pick<EventRecorder, "record">;
   metrics: Pick<Metrics, "queues" | "tasks" | "tasksStalled">;
 }
 
@@ -66,6 +69,15 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
     return memory;
   };
 
+  const reportLostFields = ({ metadata, lostFields }: FencedTask, memory: TaskMemory): void => {
+    if (lostFields !== undefined && memory.hasReportedLoss !== true) {
+      const { namespace, name, uid } = metadata;
+      const regarding = { apiVersion, kind: "FencedTask", namespace, name, uid };
+      deps.events.record({ regarding, reason: "FieldsLost", note: describeLostFields(lostFields) });
+    }
+    memory.hasReportedLoss = lostFields !== undefined;
+  };
+
   const reconcile = async (key: string): Promise<Reconciled> => {
     const [namespace = "", name = ""] = key.split("/");
     const object = tasks.get({ namespace, name });
@@ -73,6 +85,9 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
       memories.delete(key);
       return {};
     }
+    reportLostFields(object, getMemory(key));
+    // Without its key, the task would be evaluated against the wrong Lease.
+    if (object.lostFields?.includes(taskKeyField)) return {};
     const lease = observed.get(getTaskLock(object));
     return reconcileTask(
       deps,

@@ -20,7 +20,7 @@
  * Kueue suspended and resumed, provides the next attempt.
  */
 import { jobNameLabel } from "../../api/names.ts";
-import type { FencedTask } from "../../api/fenced-task.ts";
+import { type FencedTask, readSafeSpec } from "../../api/fenced-task.ts";
 import { defaultYieldSeconds, podAnnotations, readYieldSeconds } from "../../api/injection.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
 import { assignRoles } from "../../core/pod-roles.ts";
@@ -228,7 +228,7 @@ const planHolding = (view: TaskView, { attempt, job, pod, work }: OpenAttempt, t
       : { kind: "end", attempt, end, revokes: job === undefined && isHolder };
   if (!isWorking(task)) return halt({ outcome: "Moved", reason: "Cancelled" });
   const { leftMs, late } = findDeadline(view);
-  const policy = object.spec.onInterruptedExit;
+  const policy = readSafeSpec(object).onInterruptedExit;
   const end = determineOutcome(work, leaseState, {
     late: leftMs <= 0 ? late : undefined,
     leaseStateMs: since.leaseState,
@@ -255,7 +255,7 @@ const planOpen = (view: TaskView, attempt: TaskAttempt): TaskPlan[] => {
   const pod = findAttemptPod(attempt, held === undefined ? pods : [...history.deleted, ...pods]);
   const work = classifyWork(pod, job, {
     uninterrupted: history.uninterrupted,
-    policy: object.spec.onInterruptedExit,
+    policy: readSafeSpec(object).onInterruptedExit,
   });
   const open = { attempt, job, pod, work };
   return [

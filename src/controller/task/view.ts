@@ -33,6 +33,8 @@ export interface TaskMemory {
   /** Backoff for creating a Job, keyed by Job name and task generation. */
   paused: { job: string; until: MonoTime; delayMs: number } | undefined;
   history: PodHistory;
+  /** Whether the loss of spec fields was reported. */
+  hasReportedLoss?: boolean;
   /** The last write of the backup annotation, and when the next one for the same milestone is allowed. */
   annotated?: { milestone: string; until: MonoTime };
 }

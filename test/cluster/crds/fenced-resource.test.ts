@@ -159,7 +159,7 @@ describe("rejected on create", () => {
     [
       "an unknown field",
       { lease: { durationSecond: 5 } },
-      'strict decoding error: unknown field "spec.lease.durationSecond"',
+      "unknown field spec.lease.durationSecond: correct its name",
     ],
     [
       "a floor as a number",

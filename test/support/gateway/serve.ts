@@ -44,6 +44,7 @@ export const startGateway = async (options: GatewayOptions) => {
   await writeFile(files[1], key);
   const state = {
     mark: 42n,
+    lostFields: undefined as string[] | undefined,
     spec: parseBoundary(JSON.stringify({ type: "Gateway", gateway: { upstream, ...options.spec } }))
       .gateway as GatewaySpec,
   };
@@ -73,6 +74,7 @@ export const startGateway = async (options: GatewayOptions) => {
         ? { user: verb === "reconcile" ? "olga" : "worker" }
         : problem("forbidden", `may not ${verb}`),
     specOf: ({ namespace, name }) => (`${namespace}/${name}` === "shop/orders" ? state.spec : undefined),
+    findLostFields: () => state.lostFields,
     metrics,
   });
   const port = await listen(app, "127.0.0.1", 0);

@@ -166,12 +166,13 @@ spec:
                 - rule: self.resource == oldSelf.resource
                   message: "cannot be changed: create a new FencedTask for another resource"
                   fieldPath: .resource
-                - rule: has(self.key) == has(oldSelf.key) && (!has(self.key) || self.key == oldSelf.key)
+                - rule: "!has(oldSelf.key) || has(self.key) && self.key == oldSelf.key"
                   message: "cannot be changed: create a new FencedTask for another key"
                   fieldPath: .key
                 - rule: "!has(self.key) || size(bytes(self.key)) <= 256 && !self.key.contains('\\x00')"
                   message: "is not a valid key: give 1 to 256 bytes of well-formed UTF-8 without NUL"
                   fieldPath: .key
+              x-kubernetes-preserve-unknown-fields: true
             status:
               type: object
               properties:
@@ -276,6 +277,7 @@ spec:
                     - sequence
                     - value
                     - token
+                  x-kubernetes-preserve-unknown-fields: true
                 attempts:
                   default: []
                   description: "The last attempts, newest last: up to 10."
@@ -348,6 +350,7 @@ spec:
                       - attemptId
                       - start
                     description: One attempt.
+                    x-kubernetes-preserve-unknown-fields: true
                 decision:
                   description: The most recent operator decision.
                   type: object
@@ -382,6 +385,7 @@ spec:
                     - by
                     - reason
                     - time
+                  x-kubernetes-preserve-unknown-fields: true
                 conditions:
                   description: "Conditions of the task: up to 16, one of each type."
                   x-kubernetes-list-type: map
@@ -427,11 +431,13 @@ spec:
                       - reason
                       - message
                     description: A status condition.
+                    x-kubernetes-preserve-unknown-fields: true
               required:
                 - state
                 - reason
                 - generation
               description: State of the task. Written only by Fenceline.
+              x-kubernetes-preserve-unknown-fields: true
           x-kubernetes-validations:
             - rule: size(self.metadata.name) <= 52
               message: "metadata.name: give at most 52 characters, to leave room for the suffix of its Job names"
