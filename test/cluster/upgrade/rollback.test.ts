@@ -16,6 +16,8 @@ import { checkFields, type Manifest, manifest, readSpecs, submit } from "./suppo
 
 const isLong = process.env["FENCELINE_LONG"] === "1";
 const slowly = { timeout: 60_000, interval: 250 };
+/** The installation allows no endpoint, so the controller never connects to it. */
+const bucket = { endpoint: "https://s3.invalid", bucket: "reports", prefix: "a", secretRef: { name: "db" } };
 let world: World;
 
 beforeAll(async () => {
@@ -61,12 +63,6 @@ test.each(isLong ? ["158f451", "dc53770"] : ["158f451"])(
     const resource = (name: string, spec: object) => manifest("FencedResource", namespace, name, spec);
     const lease = { durationSeconds: 600 };
     const policy = { connectionTokens: true, roles: ["worker"], enforcement: "Audit" };
-    const bucket = {
-      endpoint: "http://127.0.0.1:1",
-      bucket: "reports",
-      prefix: "a",
-      secretRef: { name: "db" },
-    };
     const applied: Manifest[] = [
       resource("orders", { lease, keys: {}, boundary: guard(keyedTable.table, { keyColumn: "id" }, {}) }),
       resource("plain", {}),
@@ -173,18 +169,25 @@ test.each(isLong ? ["158f451", "dc53770"] : ["158f451"])(
   },
 );
 
-test.runIf(isLong)("a rollback to 388092f keeps keys", { timeout: 180_000 }, async () => {
+test.runIf(isLong)("a rollback to 388092f loses only the fields of 0.2.0", { timeout: 180_000 }, async () => {
   const { cluster } = world;
   await upgradeChart(cluster, await extractChart("388092f", cluster.access.cache));
   await upgradeChart(cluster, chart, "--reuse-values");
   const namespace = await cluster.namespace("shop");
   const keyed = manifest("FencedResource", namespace, "tenants", { keys: {} });
-  await submit(cluster, "apply", keyed);
+  const boundary = { type: "S3", s3: { ...bucket, keepPublications: 9 } };
+  const objects = [keyed, manifest("FencedResource", namespace, "bucket", { boundary })];
+  await submit(cluster, "apply", ...objects);
   await rollBackChart(cluster);
-  await rewrite(keyed);
+  await rewrite(...objects);
   await upgradeChart(cluster);
   await expectReady(`${namespace}/tenants`, "Ready");
   expect(await readSpecs(cluster, keyed)).toMatchObject([{ keys: {} }]);
+  await expectReady(`${namespace}/bucket`, "FieldsLost");
+  expect(await checkFields(cluster, namespace)).toMatchObject([
+    { message: expect.stringContaining("removed spec.boundary.s3.keepPublications:") },
+  ]);
+  await submit(cluster, "apply", ...objects);
   expect(await checkFields(cluster, namespace)).toEqual([]);
 });
 
