@@ -112,7 +112,9 @@ keep() {
   local n=$1 name=$2
   shift 2
   while :; do
-    "$@" >> "/run/logs/node$n-$name.log" 2>&1 || true
+    "$@" >> "/run/logs/node$n-$name.log" 2>&1 &
+    echo $! > "/run/node/$name.pid"
+    wait $! || true
     sleep 0.5
   done &
 }

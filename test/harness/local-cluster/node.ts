@@ -89,6 +89,35 @@ export class Node {
     });
   }
 
+  /** Stops a service and waits until the node has started it again. Containers keep running. */
+  async restart(service: "kubelet" | "containerd"): Promise<void> {
+    const readPid = () => readFileSync(path.join(this.#folder, `${service}.pid`), "utf8").trim();
+    const pid = readPid();
+    await this.run("bash", "-c", `kill ${pid}`);
+    await until(
+      `${service} of ${this.name} to restart`,
+      60_000,
+      async () => ![pid, ""].includes(readPid()),
+      100,
+    );
+  }
+
+  /** Kills the sandboxes of a namespace's pods. Unlike a reboot, this keeps their in-memory volumes. */
+  async killSandboxes(namespace: string): Promise<void> {
+    const ctr = "ctr --namespace=k8s.io";
+    const filter = `labels."io.kubernetes.pod.namespace"==${namespace},labels."io.cri-containerd.kind"==sandbox`;
+    await this.run(
+      "bash",
+      "-c",
+      `${ctr} containers list -q '${filter}' | xargs -n 1 ${ctr} tasks kill -s KILL`,
+    );
+  }
+
+  /** Returns the host path of a file in the node's `/var/log`, which survives a reboot. */
+  logFile(name: string): string {
+    return path.join(this.#folder, "log", name);
+  }
+
   /** Loads the images of a docker archive, as a pull would. */
   async load(archive: string): Promise<void> {
     const name = path.basename(archive);
