@@ -10,15 +10,22 @@ import { readRevision } from "./runtime/revision.ts";
 /** The agent runs in every worker pod, so it starts without loading the CLI and its libraries. */
 const agent = async (words: readonly string[]): Promise<void> => {
   const { env, stderr } = process;
+  const { makeCollector } = await import("./runtime/garbage.ts");
   if (words[0] === "gate") {
     const { runGate } = await import("./agent/gate.ts");
-    process.exitCode = await runGate({ env, stderr, clock: systemClock });
+    process.exitCode = await runGate({
+      env,
+      stdout: process.stdout,
+      stderr,
+      clock: systemClock,
+      process,
+      collect: makeCollector(),
+    });
     return;
   }
-  const [{ runAgent }, { systemMoments }, { makeCollector }] = await Promise.all([
+  const [{ runAgent }, { systemMoments }] = await Promise.all([
     import("./agent/main.ts"),
     import("./runtime/moment.ts"),
-    import("./runtime/garbage.ts"),
   ]);
   await runAgent({
     env,

@@ -1,14 +1,17 @@
 /**
- * `fenceline agent gate`: an init container that follows the agent. It exits 0 once every lease is held, and otherwise
- * fails with the reason. `wait: Fail` and wait-timeout need it because a sidecar cannot fail its pod.
+ * `fenceline agent gate`: an init container that follows the agent and runs for as long as the pod waits. It exits 0 once
+ * every lease is held, and otherwise fails with the reason. See docs/development/decisions/072-gate-container.md.
  */
-import { agentEnv, localPort } from "../api/agent-config.ts";
+import { agentContainer, agentEnv, localPort } from "../api/agent-config.ts";
 import { http } from "../runtime/builtin.ts";
 import type { Clock } from "../runtime/clock.ts";
+import type { ProcessLike } from "../runtime/lifecycle.ts";
 import type { HoldFailure } from "./pod-holds.ts";
 
 /** The same exit codes as the CLI. */
 const exitCodes: Record<HoldFailure["kind"], number> = { busy: 3, lost: 4, failed: 1, unreachable: 6 };
+
+const terminatedExitCode = 143;
 
 /** Retry interval while the agent is restarting. */
 const retryIntervalMs = 500;
@@ -51,9 +54,16 @@ const requestGate = (port: number): Promise<GateResponse | undefined> => {
 export const runGate = async (environment: {
   env: Readonly<Record<string, string | undefined>>;
   stderr: { write(text: string): unknown };
+  stdout: { write(text: string): unknown };
   clock: Clock;
+  process: ProcessLike;
+  /** Runs a full garbage collection. */
+  collect: () => void;
 }): Promise<number> => {
-  const { env, stderr, clock } = environment;
+  const { env, stdout, stderr, clock, process, collect } = environment;
+  // PID 1 ignores a signal without a handler, so a deleted pod would wait for its whole grace period.
+  process.on("SIGTERM", () => process.exit(terminatedExitCode));
+  stdout.write(`fenceline: waiting for the pod's leases; see the log of ${agentContainer}\n`);
   const port = Number(env[agentEnv.localPort] ?? localPort);
   for (;;) {
     const answer = await requestGate(port);
@@ -63,6 +73,7 @@ export const runGate = async (environment: {
       stderr.write(`fenceline: ${detail}\n`);
       return exitCodes[kind] ?? 1;
     }
-    if (answer?.status !== 202) await clock.sleep(retryIntervalMs);
+    if (answer?.status === 202) collect();
+    else await clock.sleep(retryIntervalMs);
   }
 };

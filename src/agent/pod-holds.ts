@@ -5,7 +5,7 @@
  * | phase | start gate | next phase |
  * | --- | --- | --- |
  * | asking | closed | complete once every lease is held and the task has accepted the attempt; otherwise failed or skipped |
- * | complete | open while every lease is live | after a loss or release, asking when `decideReacquire` or a postStart hook allows it |
+ * | complete | open while every lease is live | after a loss or release, asking when `decideReacquire`, a postStart hook or a new gate container allows it |
  * | failed | closed | asking when the gate container is restarted |
  * | skipped | open | none: the containers exit 0 without running their command |
  * | ended | closed | none |
@@ -43,7 +43,7 @@ export interface PodHolds {
   workAfterLossMs(): number;
   /** The postStart hook. A restart begins a new attempt if a lease has ended. */
   started(container: string): void;
-  /** Resolves when every lease is held or acquisition has failed; with undefined if aborted. */
+  /** The gate container's request. Resolves when every lease is held or acquisition has failed; otherwise with undefined. */
   gate(signal: AbortSignal): Promise<"open" | HoldFailure | undefined>;
   /** Releases every lease, each with one request of at most 2 s. */
   end(): Promise<void>;
@@ -73,6 +73,7 @@ type UngrantedWait = Exclude<WaitEnd, { kind: "granted" | "given_up" }>;
 export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const { holds, saved, skip, startGate, task, wait, waitTimeoutMs, onLoss, clock, random, log } = deps;
   const standby = wait === "Start" && onLoss === "Report";
+  const mayFail = wait !== "Block" || waitTimeoutMs !== undefined || task !== undefined;
   const containers = new Set<string>();
   let phase: "asking" | "complete" | "failed" | "skipped" | "ended" = "asking";
   let failure: HoldFailure | undefined;
@@ -81,7 +82,8 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   /** The application was allowed to start. Until then, a lost lease is reacquired instead of reported. */
   let opened = false;
   let round = new AbortController();
-  let decided = Promise.withResolvers<void>();
+  /** Requests that wait for the result of the acquisition round. */
+  const waiters = new Set<() => void>();
   /** Suppresses change handling while all holds are updated together. */
   let changing = false;
   /** When a lease was lost. */
@@ -97,6 +99,9 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const isPastGate = (): boolean => opened && startGate !== undefined;
 
   const lostHold = (): ResourceHold | undefined => holds.find((hold) => hold.view().state === "lost");
+
+  const isUsable = (): boolean =>
+    phase === "complete" && holds.every((hold) => isLive(hold.view()) && !hold.finished());
 
   const stopWatch = (): void => {
     watch?.stop.abort();
@@ -125,9 +130,9 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
 
   /** Brings the start gate and the pod watch in line with the current state. */
   const sync = (): void => {
-    const isUsable = phase === "complete" && holds.every((hold) => isLive(hold.view()) && !hold.finished());
-    deps.publishTokens?.(isUsable);
-    startGate?.set(isUsable || phase === "skipped" || needsPostStart);
+    const usable = isUsable();
+    deps.publishTokens?.(usable);
+    startGate?.set(usable || phase === "skipped" || needsPostStart);
     if (changing || !opened || (phase !== "asking" && phase !== "complete")) return;
     const lost = lostHold();
     const ended = lost ?? holds.find((hold) => hold.finished());
@@ -138,14 +143,18 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
   const decide = (next: typeof phase): void => {
     phase = next;
     sync();
-    decided.resolve();
+    for (const wake of waiters) wake();
   };
 
   /** Waits until this acquisition round has a result or `signal` is aborted. */
   const decision = async (signal: AbortSignal): Promise<void> => {
-    const stopped = Promise.withResolvers<void>();
-    signal.addEventListener("abort", () => stopped.resolve(), { once: true });
-    await Promise.race([decided.promise, stopped.promise]);
+    if (phase !== "asking") return;
+    // A pod can wait for months, so an aborted request must leave nothing behind.
+    const { promise, resolve } = Promise.withResolvers<void>();
+    signal.addEventListener("abort", () => resolve(), { once: true });
+    waiters.add(resolve);
+    await promise;
+    waiters.delete(resolve);
   };
 
   const releaseAll = () => Promise.all(holds.map((hold) => hold.release("released")));
@@ -225,7 +234,6 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
     round.abort();
     round = new AbortController();
     const { signal } = round;
-    if (phase !== "asking") decided = Promise.withResolvers();
     phase = "asking";
     failure = undefined;
     reported = false;
@@ -271,8 +279,11 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
         opened = true;
       }
       for (const hold of holds) hold.restore();
+      const skipped = skip.exists();
+      // A skipped run has released the leases that it was granted, which is not a loss.
+      if (skipped) for (const hold of holds) if (hold.view().state === "lost") hold.forget();
       for (const hold of holds) hold.subscribe(onHoldChange);
-      if (skip.exists()) {
+      if (skipped) {
         decide("skipped");
         void releaseAll();
       } else if (lostHold() === undefined) begin(false);
@@ -306,14 +317,17 @@ export const makePodHolds = (deps: PodHoldsDeps): PodHolds => {
       begin(true);
     },
     async gate(signal) {
-      if (reported && phase !== "ended") begin(true);
+      // The kubelet runs the gate before every container of the application, also in a new sandbox, so no process can be
+      // using a lease that has ended.
+      const hasEnded = holds.some((hold) => hold.finished()) || (!mayFail && lostHold() !== undefined);
+      if (phase !== "ended" && phase !== "skipped" && (reported || hasEnded)) begin(true);
       await decision(signal);
+      if (isUsable() || phase === "skipped") return "open";
       const lost = lostHold();
-      if (lost !== undefined) {
+      if (lost !== undefined && mayFail) {
         reported = true;
         return { kind: "lost", detail: `${lost.resource}: lost: ${lost.view().reason}` };
       }
-      if (phase === "complete" || phase === "skipped") return "open";
       if (failure === undefined) return undefined;
       reported = true;
       return failure;

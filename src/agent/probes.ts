@@ -1,6 +1,6 @@
 /** The endpoints for the kubelet and Prometheus. They listen on the pod's address and expose only health. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { type AgentConfig, probePaths, probeVariable, startedPath } from "../api/agent-config.ts";
+import { type AgentConfig, gateHeader, probePaths, probeVariable, startedPath } from "../api/agent-config.ts";
 import { type PlainServer, servePlain } from "../runtime/http/plain-server.ts";
 import type { Logger } from "../runtime/logger.ts";
 import { forwardProbe } from "./forward-probe.ts";
@@ -65,7 +65,8 @@ export const serveProbes = (
   return servePlain({ local: false, port: probePort, connections: 64 }, (request, response) => {
     const { url = "" } = request;
     if (url === probePaths.live) return respondToProbe(response, podHolds.fault());
-    if (url === probePaths.startup) return void startup(response);
+    if (url === probePaths.startup)
+      return gateHeader in request.headers ? respondToProbe(response, undefined) : void startup(response);
     if (url === "/metrics") return respond(response, 200, metricsText(podHolds));
     const probed = livePattern.exec(url)?.[1];
     if (probed !== undefined) return void liveness(probed, request, response);

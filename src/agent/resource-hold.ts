@@ -87,6 +87,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       attempt,
       ...(grant === undefined ? {} : { grant, deadline: moments.in(seen.safeForMs) }),
       ...(ended === undefined ? {} : { ended }),
+      ...(ended === "released" && !finished ? { interrupted: true } : {}),
     };
   };
 
@@ -192,7 +193,7 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
       const savedHold = saved.read(name);
       attempt = savedHold?.attempt;
       grant = savedHold?.grant;
-      finished = savedHold?.ended === "released";
+      finished = savedHold?.ended === "released" && savedHold.interrupted !== true;
       if (savedHold?.grant === undefined) {
         if (finished) idleView = { state: "released", safeForMs: 0 };
       } else {

@@ -17,6 +17,8 @@ export interface SavedHold {
   deadline?: Moment;
   /** Why the lease ended, if it has. */
   ended?: LossReason;
+  /** The lease was released, but not at the application's request, so the application may still depend on it. */
+  interrupted?: true;
 }
 
 /** The saved state of the pod's FencedTask attempt. */
@@ -47,7 +49,7 @@ const parseObject = (text: string | undefined): Record<string, unknown> => {
 };
 
 const readHold = (text: string | undefined): SavedHold | undefined => {
-  const { attempt, grant, deadline, ended } = parseObject(text);
+  const { attempt, grant, deadline, ended, interrupted } = parseObject(text);
   if (typeof attempt !== "string") return undefined;
   const known = readGrant(grant);
   const moment = readMoment(deadline);
@@ -57,6 +59,7 @@ const readHold = (text: string | undefined): SavedHold | undefined => {
     ...(known === undefined ? {} : { grant: known }),
     ...(moment === undefined ? {} : { deadline: moment }),
     ...(reason === undefined ? {} : { ended: reason }),
+    ...(interrupted === true ? { interrupted } : {}),
   };
 };
 

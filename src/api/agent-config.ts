@@ -22,11 +22,17 @@ export const probePort = 7474;
 export const firstGatewayPort = 27_475;
 
 export const probePaths = {
-  /** Succeeds only once the application may start. */
+  /** Succeeds only once the application may start, or immediately with {@link gateHeader}. */
   startup: "/startupz",
   /** Returns 503 if one of the pod's leases is lost or could not be acquired. */
   live: "/livez",
 } as const;
+
+/**
+ * In the startup probe of a pod whose gate container does the waiting. It is part of the probe, so that an older webhook
+ * that removes the gate removes it too, and an older agent ignores it.
+ */
+export const gateHeader = "fenceline-gate";
 
 /** Called by postStart: a container that starts for a second time begins a new attempt after a loss. */
 export const startedPath = (container: string): string => `/started/${container}`;

@@ -32,6 +32,16 @@ describe("classifyPod", () => {
       "the gate container is retried",
       pod(waiting(), { ...always, init: { "fenceline-gate": crashing } }),
     ],
+    [
+      "Waiting",
+      "the gate container runs in a new sandbox",
+      pod({ ...exited(255), restartCount: 1 }, { ...always, init: { "fenceline-gate": running } }),
+    ],
+    [
+      "Stuck",
+      "the gate container's image cannot be pulled",
+      pod(waiting(), { init: { "fenceline-gate": badImage } }),
+    ],
     ["Starting", "an init container runs", pod(waiting(), { init: { download: running } })],
     ["Starting", "a first failure is retried", pod(exited(1), { restartPolicy: "OnFailure" })],
     ["Starting", "a success is restarted", pod(exited(0), always)],

@@ -5,6 +5,7 @@
  * | --- | --- | --- |
  * | Finished | the application has ended for good, and no sidecar of the pod's own is running | is released |
  * | Draining | the application has ended for good, and a sidecar is still running | is kept |
+ * | Waiting | the gate container is running | is being acquired |
  * | Stuck | a required container cannot run: image pull, crash loop, invalid configuration | is yielded after a bound |
  * | Gated | the start gate is holding back a container | is acquired again |
  * | Running | an application container is running | is kept |
@@ -13,7 +14,13 @@
  *
  * Only container statuses prove that work has ended. The phase alone does not: it is also set for unreachable nodes.
  */
-import { assignRoles, type ContainerRole, type PodLayout, startGateVolume } from "./pod-roles.ts";
+import {
+  assignRoles,
+  type ContainerRole,
+  gateContainer,
+  type PodLayout,
+  startGateVolume,
+} from "./pod-roles.ts";
 
 export const podStates = [
   "Finished",
@@ -156,6 +163,9 @@ export const classifyPod = (pod: PodFacts): PodLifecycle => {
     };
   }
 
+  // In a new sandbox, the other containers still show how they ended in the previous one.
+  const gate = all.find(({ name }) => name === gateContainer);
+  if (gate?.running === true) return { ...facts, state: "Waiting" };
   // The kubelet does not retry the containers behind a gated init container, so their status may be out of date.
   if (all.some(({ gated, role }) => gated && role !== "application")) return { ...facts, state: "Gated" };
   // A broken helper container does not matter if the application runs, or lacks only the lease to start.
@@ -163,6 +173,8 @@ export const classifyPod = (pod: PodFacts): PodLifecycle => {
   const required = all.filter((each) =>
     isRunning || (isGated && !each.runsOnce) ? each.fenced : each.role !== "agent",
   );
+  // The gate is restarted after each failed wait. Any other obstacle keeps the pod from using a lease that it holds.
+  if (gate !== undefined && gate.obstacle !== crashLoop) required.push(gate);
   const cause = findCause(required, "obstacle");
   if (cause !== undefined) return { ...facts, state: "Stuck", cause };
   if (all.some(({ gated }) => gated)) return { ...facts, state: "Gated" };

@@ -1,4 +1,4 @@
-/** Sizes the agent so that the pod keeps its QoS class and satisfies the namespace's LimitRanges. */
+/** Sizes the agent and the gate so that the pod keeps its QoS class and satisfies the namespace's LimitRanges. */
 import { agentBounds, type Container, type LimitRangeItem } from "../api/injection.ts";
 import type { PodMember } from "../core/pod-roles.ts";
 
@@ -14,6 +14,8 @@ export const defaultCpuLimit = 500;
 
 /** In a Guaranteed pod the request is also the limit, and startup takes many seconds below this value. */
 const minGuaranteedCpu = 100;
+
+export const mebibyte = 2 ** 20;
 
 const suffixes: Readonly<Record<string, number>> = {
   n: 1e-9,
@@ -77,6 +79,59 @@ export const sizeAgent = (
     // A pod that admission rejects is easier to diagnose than an agent that runs out of memory.
     memory:
       requested.memory ??
-      Math.max(agentBounds.memory.least, readBounds(limits, "memory", 2 ** 20).clamp(defaults.memory)),
+      Math.max(agentBounds.memory.least, readBounds(limits, "memory", mebibyte).clamp(defaults.memory)),
+  };
+};
+
+/** CPU in millicores, memory in bytes. */
+export type ContainerResources = Record<"requests" | "limits", { cpu: number; memory: number }>;
+
+/** The gate runs out of memory below this limit. */
+const minGateMemory = 32 * mebibyte;
+
+export const toContainerResources = ({
+  cpuRequest,
+  cpuLimit,
+  memory,
+}: AgentResources): ContainerResources => ({
+  requests: { cpu: cpuRequest, memory: memory * mebibyte },
+  limits: { cpu: cpuLimit, memory: memory * mebibyte },
+});
+
+/**
+ * The scheduler, ResourceQuotas and LimitRanges of type `Pod` count the larger of an init container and the sum of the
+ * regular containers. The gate takes no more than that sum, so it adds nothing to the pod's total.
+ */
+export const sizeGate = (
+  members: readonly PodMember<Container>[],
+  agent: AgentResources,
+): ContainerResources => {
+  const regular = members
+    .filter(({ list }) => list === "containers")
+    .map(({ container }) => container.resources);
+  const max = toContainerResources(agent);
+  const fit = (resource: "cpu" | "memory", unit: number) => {
+    const read = (quantity: unknown): number | undefined => {
+      const value =
+        typeof quantity === "string" || typeof quantity === "number"
+          ? parseQuantity(String(quantity), unit)
+          : Number.NaN;
+      return value >= 0 ? Math.ceil(value) : undefined;
+    };
+    let [request, limit] = [0, 0];
+    for (const each of regular) {
+      request += read(each?.requests?.[resource] ?? each?.limits?.[resource]) ?? 0;
+      // A limit of zero means no limit.
+      limit += read(each?.limits?.[resource]) || Infinity;
+    }
+    limit = Math.min(limit, max.limits[resource]);
+    return { request: Math.min(request, limit, max.requests[resource]), limit };
+  };
+  const cpu = fit("cpu", 1e-3);
+  const fitted = fit("memory", 1);
+  const memory = fitted.limit < minGateMemory ? { request: minGateMemory, limit: minGateMemory } : fitted;
+  return {
+    requests: { cpu: cpu.request, memory: memory.request },
+    limits: { cpu: cpu.limit, memory: memory.limit },
   };
 };

@@ -15,6 +15,7 @@ const injected = (pod: TestPod, limits: LimitRangeItem[] = []): TestPod => {
 };
 
 const agent = "fenceline-agent";
+const gate = "fenceline-gate";
 const order = (pod: TestPod) => pod.spec.initContainers?.map(({ name }) => name);
 const find = ({ spec }: TestPod, name: string): TestContainer => {
   const found = [...(spec.initContainers ?? []), ...spec.containers].find((each) => each.name === name);
@@ -32,20 +33,20 @@ describe("service meshes", () => {
       const plain = () => optedIn({}, { initContainers: [{ name: "download" }] });
       for (const pod of [plain(), injected(plain())]) {
         pod.spec.initContainers?.[add](...mesh);
-        expect(order(injected(pod))).toEqual(["istio-validation", "istio-proxy", agent, "download"]);
+        expect(order(injected(pod))).toEqual(["istio-validation", "istio-proxy", agent, gate, "download"]);
       }
     },
   );
 
   test("a proxy named in the annotation starts first", () => {
     const pod = optedIn({ proxies: "vpn" }, { initContainers: [sidecar("logs"), sidecar("vpn")] });
-    expect(order(injected(pod))).toEqual(["vpn", agent, "logs"]);
+    expect(order(injected(pod))).toEqual(["vpn", agent, gate, "logs"]);
   });
 
   test("a classic proxy and its init container are left unchanged, also with wait: Skip", () => {
     const containers = [{ name: "app", command: ["run"] }, { name: "istio-proxy" }];
     const pod = injected(optedIn({ wait: "Skip" }, { containers, initContainers: [{ name: "istio-init" }] }));
-    expect(order(pod)).toEqual([agent, "fenceline-gate", "istio-init"]);
+    expect(order(pod)).toEqual([agent, gate, "istio-init"]);
     for (const name of ["istio-init", "istio-proxy"]) expect(find(pod, name)).toEqual({ name });
   });
 
@@ -88,11 +89,17 @@ describe("reinvocation", () => {
 
   test("removes a gate container that the annotations no longer require", () => {
     const { spec } = injected(optedIn({ wait: "Fail" }, { initContainers: [{ name: "download" }] }));
-    expect(order(injected(optedIn({}, spec)))).toEqual([agent, "download"]);
+    expect(order(injected(optedIn({ wait: "Start" }, spec)))).toEqual([agent, "download"]);
+  });
+
+  test("restores a missing gate container, and moves an init container behind it", () => {
+    const pod = injected(optedIn());
+    pod.spec.initContainers?.splice(1, 1, { name: "late" });
+    expect(order(injected(pod))).toEqual([agent, gate, "late"]);
   });
 });
 
-test.each([agent, "fenceline-gate"])("rejects the pod's own init container named %s", (name) => {
+test.each([agent, gate])("rejects the pod's own init container named %s", (name) => {
   expect(inject(optedIn({}, { initContainers: [{ name }] }), settings)).toMatchObject({
     message: `container ${name} has a name that Fenceline reserves: rename it`,
   });
@@ -150,3 +157,39 @@ test.each<[Partial<LimitRangeItem>, string, string, string, number]>([
     expect(find(pod, "app").livenessProbe).toMatchObject({ failureThreshold });
   },
 );
+
+const quantities = (cpu: string, memory: string) => ({ cpu, memory });
+
+test.each<[string, object[], object, object]>([
+  ["no resources", [{}], quantities("0", "0"), quantities("500m", "96Mi")],
+  [
+    "more than the agent",
+    [{ requests: quantities("1", "1Gi"), limits: quantities("2", "1Gi") }],
+    quantities("20m", "96Mi"),
+    quantities("500m", "96Mi"),
+  ],
+  [
+    "less than the agent",
+    [
+      { limits: quantities("100m", "20M") },
+      { requests: quantities("0", "10M"), limits: quantities("0.1", "30M") },
+    ],
+    quantities("20m", "30000000"),
+    quantities("200m", "50000000"),
+  ],
+  [
+    "one container without limits",
+    [{ limits: quantities("10m", "8Mi") }, {}],
+    quantities("10m", "8Mi"),
+    quantities("500m", "96Mi"),
+  ],
+  [
+    "Guaranteed QoS and too little memory for the gate",
+    [{ limits: quantities("50m", "16Mi") }],
+    quantities("50m", "32Mi"),
+    quantities("50m", "32Mi"),
+  ],
+])("fits the gate into the resources of an application with %s", (_, given, requests, limits) => {
+  const containers = given.map((resources, index) => ({ name: `app-${index}`, resources }));
+  expect(find(injected(optedIn({}, { containers })), gate).resources).toEqual({ requests, limits });
+});

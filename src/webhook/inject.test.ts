@@ -148,13 +148,17 @@ describe("annotations", () => {
   });
 
   test.each<[Record<string, string>, string[]]>([
-    [{ wait: "Block" }, ["fenceline-agent"]],
+    [{ wait: "Block" }, ["fenceline-agent", "fenceline-gate"]],
     [{ wait: "Start" }, ["fenceline-agent"]],
     [{ wait: "Fail" }, ["fenceline-agent", "fenceline-gate"]],
     [{ "wait-timeout": "60" }, ["fenceline-agent", "fenceline-gate"]],
   ])("%o: init containers %j", (notes, names) => {
     const { pod } = injected(optedIn(notes));
     expect(pod.spec.initContainers?.map(({ name }) => name)).toEqual(names);
+    // The agent may pass its startup probe before the grant only if a gate follows.
+    expect(
+      JSON.stringify(agentOf(pod)?.startupProbe).includes('"httpHeaders":[{"name":"fenceline-gate"'),
+    ).toBe(names.length === 2);
     expect(inject(pod, settings)).toMatchObject({ patch: [] });
   });
 

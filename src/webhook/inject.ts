@@ -13,7 +13,7 @@ import {
 import { parse } from "../api/text.ts";
 import { assignRoles } from "../core/pod-roles.ts";
 import { patchAgent, selectLeading } from "./agent-patch.ts";
-import { sizeAgent } from "./agent-resources.ts";
+import { sizeAgent, sizeGate, toContainerResources } from "./agent-resources.ts";
 import { checkConflicts } from "./conflicts.ts";
 import { patchFenced } from "./container-patch.ts";
 import { gatewayVariables } from "./gateway-url.ts";
@@ -49,13 +49,14 @@ const plan = (
     .filter((member) => member.fenced)
     .map((member) => patchFenced(member, options, resources.cpuLimit, gateway.container(member.container)));
   const variables = [...gateway.agent, ...fenced.flatMap((each) => each.variables ?? [])];
+  const sizes = { agent: toContainerResources(resources), gate: sizeGate(members, resources) };
   const patch = [
     ...setEntries("/spec/volumes", pod.spec.volumes, selectVolumes(options)),
     ...members
       .filter((member) => !leading.includes(member))
       .flatMap((member) => patchLauncher(member, options, pod.spec.restartPolicy)),
     ...fenced.flatMap(({ operations }) => operations),
-    ...patchAgent(members, initContainers(settings, options, resources, variables)),
+    ...patchAgent(members, initContainers(settings, options, sizes, variables)),
   ];
   return { outcome: "patch", patch, warnings: fenced.flatMap(({ warnings = [] }) => warnings) };
 };

@@ -10,6 +10,7 @@ import {
   appEnv,
   gateArgs,
   gateContainer,
+  gateHeader,
   launcherSource,
   localPort,
   type LossAction,
@@ -24,7 +25,7 @@ import {
 import { caBundleKey, caConfigMapName, injectLabel } from "../api/injection.ts";
 import { audience } from "../api/names.ts";
 import { startGateVolume } from "../core/pod-roles.ts";
-import { type AgentResources, defaultCpuLimit } from "./agent-resources.ts";
+import { type ContainerResources, defaultCpuLimit, mebibyte } from "./agent-resources.ts";
 
 /** Installation-wide injection settings. */
 export interface InjectionSettings {
@@ -76,6 +77,14 @@ export const volumeNames = {
 const credentialDir = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 const cpuText = (milli: number): string => (milli % 1000 === 0 ? String(milli / 1000) : `${milli}m`);
+
+const memoryText = (bytes: number): string =>
+  bytes > 0 && bytes % mebibyte === 0 ? `${bytes / mebibyte}Mi` : String(bytes);
+
+const formatResources = ({ limits, requests }: ContainerResources) => ({
+  limits: { cpu: cpuText(limits.cpu), memory: memoryText(limits.memory) },
+  requests: { cpu: cpuText(requests.cpu), memory: memoryText(requests.memory) },
+});
 
 const inMemory = { emptyDir: { medium: "Memory", sizeLimit: "1Mi" } };
 
@@ -183,21 +192,17 @@ export interface InjectedContainer {
   volumeMounts: readonly { name: string }[];
 }
 
-/** The agent and, if the pod may have to fail, the gate. `variables` are added to the agent's environment. */
+/** The agent and, except with `Start`, the gate. `variables` are added to the agent's environment. */
 export const initContainers = (
   settings: InjectionSettings,
   options: PodOptions,
-  { cpuRequest, cpuLimit, memory }: AgentResources,
+  sizes: Record<"agent" | "gate", ContainerResources>,
   variables: readonly { name: string; value: string }[],
 ): InjectedContainer[] => {
   const hasStartGate = options.wait !== "Start";
   const common = {
     image: settings.image,
     imagePullPolicy: settings.imagePullPolicy,
-    resources: {
-      limits: { cpu: cpuText(cpuLimit), memory: `${memory}Mi` },
-      requests: { cpu: cpuText(cpuRequest), memory: `${memory}Mi` },
-    },
     securityContext: settings.openshift === true ? restricted : { ...restricted, ...user },
     terminationMessagePath: "/dev/termination-log",
     terminationMessagePolicy: "FallbackToLogsOnError",
@@ -206,6 +211,7 @@ export const initContainers = (
     ...common,
     name: agentContainer,
     args: [...agentArgs],
+    resources: formatResources(sizes.agent),
     env: [
       { name: agentEnv.server, value: settings.server },
       field(agentEnv.namespace, "metadata.namespace"),
@@ -231,9 +237,12 @@ export const initContainers = (
     ],
     ports: [{ name: "fenceline", containerPort: probePort, protocol: "TCP" }],
     restartPolicy: "Always",
-    // A single request that blocks until the application may start. It is repeated if the agent restarts.
+    // An older agent ignores the header and responds only when the application may start, hence the timeout.
     startupProbe: {
-      ...agentProbe(probePaths.startup),
+      httpGet: {
+        ...agentProbe(probePaths.startup).httpGet,
+        ...(hasStartGate ? { httpHeaders: [{ name: gateHeader, value: "true" }] } : {}),
+      },
       timeoutSeconds: noLimit,
       periodSeconds: 1,
       successThreshold: 1,
@@ -246,12 +255,13 @@ export const initContainers = (
       ...(hasStartGate ? [{ name: volumeNames.startGate, mountPath: startGateDir }] : []),
     ],
   };
-  const mayFail =
-    options.wait === "Fail" ||
-    options.wait === "Skip" ||
-    options.waitTimeout !== undefined ||
-    options.task !== undefined;
-  // A sidecar cannot fail its pod, but an ordinary init container can.
-  const gate = { ...common, name: gateContainer, args: [...gateArgs], volumeMounts: [credentialMount] };
-  return mayFail ? [agent, gate] : [agent];
+  // Only an ordinary init container holds back the rest of the pod through a kubelet restart, and can fail the pod.
+  const gate = {
+    ...common,
+    name: gateContainer,
+    args: [...gateArgs],
+    resources: formatResources(sizes.gate),
+    volumeMounts: [credentialMount],
+  };
+  return hasStartGate ? [agent, gate] : [agent];
 };

@@ -100,7 +100,7 @@ it("admits an injected pod under the AlwaysPullImages admission plugin", async (
     .poll(async () => JSON.parse(await kubectlWith(cluster, args, optedIn())).spec.initContainers, {
       timeout: 30_000,
     })
-    .toMatchObject([{ imagePullPolicy: "Always" }]);
+    .toMatchObject([{ imagePullPolicy: "Always" }, { imagePullPolicy: "Always" }]);
 });
 
 it("keeps the lease while a sidecar drains, and reports that state only to the pod itself", async () => {

@@ -252,6 +252,7 @@ describe("other webhooks", () => {
                 name: "fenceline-agent",
                 image: `${order === "z" ? "mirror.example/" : ""}${settings.image}`,
               },
+              { name: "fenceline-gate" },
             ]);
             expect(
               spec.containers.map(({ name, livenessProbe }) => [name, livenessProbe !== undefined]),

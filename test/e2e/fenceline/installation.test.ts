@@ -157,7 +157,7 @@ test("an API server outage transfers a shorter lease to a waiter and preserves l
   await shop.job("old", { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 120 } });
   expect(await shop.writes("old")).toBe("1");
   await shop.job("new", { steps: 5 });
-  await expect.poll(() => shop.container("new", "fenceline-agent"), slowly).toMatchObject({ started: false });
+  await expect.poll(() => shop.container("new", "fenceline-gate"), slowly).toHaveProperty("state.running");
   const state = await (await shop.handle("old")).file("worker", `/var/run/fenceline/${shop.name}/state`);
   await using outage = await lab.apiserver.kill();
   await expect.poll(() => readFile(state, "utf8"), slowly).toBe("lost");

@@ -195,7 +195,7 @@ describe.concurrent("abnormal termination of a holder's pod or agent", () => {
     });
     expect(await shop.writes("old")).toBe("1");
     await shop.job("new", { steps: 3 });
-    await expect.poll(() => shop.container("new", agent), slowly).toMatchObject({ started: false });
+    await expect.poll(() => shop.container("new", "fenceline-gate"), slowly).toHaveProperty("state.running");
     await shop.kubectl("delete", "pod/old-0", "--wait=false");
     await shop.completes("new");
     // The replacement pod and the Job may acquire in either order.

@@ -23,9 +23,7 @@ test.for(Object.entries(faults))(
     expect(await shop.writes("old")).toBe("1");
     // The second Job is already waiting when the node fails.
     await shop.job("new", { ...onNode(1), steps: 5 });
-    await expect
-      .poll(() => shop.container("new", "fenceline-agent"), slowly)
-      .toMatchObject({ started: false });
+    await expect.poll(() => shop.container("new", "fenceline-gate"), slowly).toHaveProperty("state.running");
     await using lost = await fault(lab.node(2));
     await shop.completes("new");
     await lost.heal();

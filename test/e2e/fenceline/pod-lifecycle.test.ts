@@ -109,7 +109,7 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
 
   test("a Guaranteed pod keeps its QoS class and survives an agent crash", async ({ expect }) => {
     await using ns = await openWorkloads(lab);
-    const resources = { limits: { cpu: "200m", memory: "64Mi" } };
+    const resources = { limits: { cpu: "200m", memory: "32Mi" } };
     await ns.create("Job", "job", {}, { containers: [shell("app", work, { resources })] });
     await expect.poll(() => ns.log("job"), slowly).toMatch(/^held \d+$/m);
     const name = await ns.podName("job");
@@ -117,7 +117,9 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
     await lab.pod(ns.namespace, name).kill(agent);
     await expect
       .poll(() => ns.pods("job"), slowly)
-      .toMatchObject([{ status: { initContainerStatuses: [{ restartCount: 1, started: true }] } }]);
+      .toMatchObject([
+        { status: { initContainerStatuses: [{ restartCount: 1, started: true }, { restartCount: 0 }] } },
+      ]);
     expect(await ns.states("job")).toMatchObject([{ running: ["app/0"] }]);
   });
 

@@ -43,7 +43,10 @@ describe.concurrent("a waiting pod", () => {
       .toEqual([expect.stringMatching(why)]);
     // Wait long enough for several kubelet probes.
     await shop.renews(3);
-    expect(await shop.container("second", agent)).toMatchObject({ started: false, restartCount: 0 });
+    expect(await shop.container("second", agent)).toMatchObject({ restartCount: 0 });
+    await expect
+      .poll(() => shop.container("second", "fenceline-gate"), slowly)
+      .toHaveProperty("state.running");
     await shop.kubectl("delete", "job/first", "--wait=false");
     await shop.completes("second");
     expect(notes(await listPodEvents(shop, "second"), { type: "Warning" })).toEqual([]);

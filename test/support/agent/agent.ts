@@ -39,7 +39,7 @@ export interface AgentProcess {
   get(path: string): Promise<Reply>;
   post(path: string, body?: unknown): Promise<Reply>;
   /** Returns the HTTP status of a probe. */
-  probe(path: string): Promise<number>;
+  probe(path: string, headers?: Record<string, string>): Promise<number>;
   /** Returns metric values by name, without the `fenceline_` prefix. */
   metrics(): Promise<Record<string, number>>;
   /** Waits until the resource is in `state` and returns the holding. */
@@ -57,9 +57,15 @@ export const killAgents = (): void => {
 
 const pool = new Agent({ keepAlive: false });
 
-const call = (port: number, method: string, path: string, body?: unknown): Promise<Reply> => {
+const call = (
+  port: number,
+  method: string,
+  path: string,
+  body?: unknown,
+  headers: Record<string, string> = {},
+): Promise<Reply> => {
   const { promise, resolve, reject } = Promise.withResolvers<Reply>();
-  const outgoing = request({ agent: pool, host: "127.0.0.1", port, method, path }, (response) => {
+  const outgoing = request({ agent: pool, host: "127.0.0.1", port, method, path, headers }, (response) => {
     let text = "";
     response.setEncoding("utf8");
     response.on("data", (part: string) => (text += part));
@@ -117,7 +123,7 @@ export const startAgent = async (options: AgentOptions): Promise<AgentProcess> =
     probePort,
     get,
     post: (path, body) => call(port, "POST", path, body),
-    probe: async (path) => (await call(probePort, "GET", path)).status,
+    probe: async (path, headers) => (await call(probePort, "GET", path, undefined, headers)).status,
     async metrics() {
       const { text } = await call(probePort, "GET", "/metrics");
       const lines = [...text.matchAll(/^fenceline_(\S+) (\S+)$/gm)];
