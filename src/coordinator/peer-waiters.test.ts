@@ -21,8 +21,11 @@ const setup = async () => {
       leads: "never",
     });
     await ready;
-    const acquire = (who: string, waitMs: number, signal = new AbortController().signal) =>
-      coordinator.acquire({ resource: orders, caller: caller(who), note: undefined, waitMs }, signal);
+    const acquire = (who: string, waitMs: number, signal = new AbortController().signal, waitedMs = 0) =>
+      coordinator.acquire(
+        { resource: orders, caller: caller(who), note: undefined, waitMs, waitedMs },
+        signal,
+      );
     return { coordinator, acquire };
   };
   const [one, two] = [await start("one"), await start("two")];
@@ -88,3 +91,22 @@ test("a waiter that repeats short polls stays reported between them", async () =
   await world.settle();
   expect(await reported()).toEqual(["pod:poller"]);
 });
+
+test.each(["one", "two"] as const)(
+  "an attempt that has already waited is granted before one that reached replica %s earlier",
+  async (replica) => {
+    const { world, release, ...replicas } = await setup();
+    const granted: string[] = [];
+    const wait = async (on: typeof replica, who: string, waitedMs: number) => {
+      const { outcome } = await replicas[on].acquire(who, 30_000, undefined, waitedMs);
+      if (outcome === "granted") granted.push(who);
+    };
+    void wait(replica, "newcomer", 0);
+    await world.clock.advance(1_100);
+    void wait("two", "returning", 20_000);
+    await world.clock.advance(1_100);
+    await release();
+    await world.clock.advance(1_000);
+    expect(granted).toEqual(["returning"]);
+  },
+);

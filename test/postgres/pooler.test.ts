@@ -47,7 +47,14 @@ test("tokens do not leak between 100 clients that share 5 connections", async ()
     states.flatMap((seen, index) => (index % 2 === parity ? seen : [])).toSorted();
   expect(outcomes(0)).toEqual(Array.from({ length: 500 }, () => "00000"));
   expect(outcomes(1)).toEqual(Array.from({ length: 500 }, () => "FNC02"));
-  expect(await db.mark(resource)).toMatchObject({ refused: "500" });
+  // A forged claim overwrites a leaked one. So leave real claims on the connections, then write without any setting.
+  const everyClient = (run: (client: (typeof clients)[number]) => Promise<string>) =>
+    Promise.all(clients.map(run));
+  const write = `update ${table} set v = v where false`;
+  const entered = await everyClient((client) => transact(client, { token: 42, resource }, write));
+  expect(new Set(entered)).toEqual(new Set(["00000"]));
+  expect(new Set(await everyClient((client) => stateOf(client.query(write))))).toEqual(new Set(["FNC02"]));
+  expect(await db.mark(resource)).toMatchObject({ refused: "600" });
   const { rows } = await db.admin.query(
     "select count(*)::int as servers, (select count(*)::int from pg_locks where locktype = 'advisory') as locks from pg_stat_activity where usename = 'worker'",
   );
