@@ -8,7 +8,7 @@ import type { RuntimeDeps } from "../runtime/deps.ts";
 export interface Trust {
   /** Writes the bundle where it is missing. Resolves with whether it is now published everywhere. */
   publish(bundle: string, signal: AbortSignal): Promise<boolean>;
-  /** Queues a namespace with a new FencedResource without waiting for the next resync. */
+  /** Queues a namespace with a new FencedResource or pod without waiting for the next resync. */
   changed(namespace: string): void;
   /** A watch shows this bundle in the ConfigMap of a namespace; undefined if it was deleted. */
   observed(namespace: string, found: string | undefined): void;
@@ -30,22 +30,29 @@ export const makeTrust = (
 ): Trust => {
   const { client, webhook, namespaces, clock, random, log } = deps;
   let bundle: string | undefined;
+  /** The bundle last sent to each namespace. A rejected write counts, so that a deleted namespace cannot stall rotation. */
   const written = new Map<string, string>();
+  /** Namespaces whose latest check found or stored the ConfigMap. */
+  const confirmed = new Set<string>();
   let lastError: string | undefined;
 
-  /** Throws for retryable failures. A rejection is final: the namespace is terminating or access is denied. */
-  const checkWrite = (result: WriteResult<unknown>, what: string): void => {
-    if (result.outcome === "ok" || result.outcome === "gone") return;
+  /**
+   * Returns whether the write was applied, and throws for retryable failures. A rejection is not retried until the
+   * namespace is used again: it is terminating or deleted, or access is denied.
+   */
+  const checkWrite = (result: WriteResult<unknown>, what: string): boolean => {
+    if (result.outcome === "ok" || result.outcome === "gone") return result.outcome === "ok";
     if (result.outcome !== "refused") throw new Error(result.message);
     log.warn({ what, error: result.message }, "cannot publish the CA bundle");
+    return false;
   };
 
-  const writeMap = async (namespace: string, wanted: string, signal: AbortSignal): Promise<void> => {
+  const writeMap = async (namespace: string, wanted: string, signal: AbortSignal): Promise<boolean> => {
     const ref = { namespace, name: caConfigMapName };
     const data = { [caBundleKey]: wanted };
     const found = await client.get(configMapKind, ref, signal);
-    if (found.outcome === "found" && found.object.data?.[caBundleKey] === wanted) return;
-    checkWrite(
+    if (found.outcome === "found" && found.object.data?.[caBundleKey] === wanted) return true;
+    return checkWrite(
       found.outcome === "found"
         ? await client.patch(configMapKind, ref, { data }, signal)
         : await client.create(configMapKind, { metadata: ref, data }, signal),
@@ -58,11 +65,12 @@ export const makeTrust = (
     metrics: deps.metrics,
     async reconcile(namespace, signal) {
       const wanted = bundle;
+      confirmed.delete(namespace);
       if (wanted === undefined || !namespaces().has(namespace)) {
         written.delete(namespace);
         return {};
       }
-      await writeMap(namespace, wanted, signal);
+      if (await writeMap(namespace, wanted, signal)) confirmed.add(namespace);
       written.set(namespace, wanted);
       return { requeueAfterMs: resyncIntervalMs };
     },
@@ -98,7 +106,7 @@ export const makeTrust = (
       return published && [...namespaces()].every((namespace) => written.get(namespace) === wanted);
     },
     changed(namespace) {
-      if (bundle !== undefined && written.get(namespace) !== bundle) queue.add(namespace);
+      if (bundle !== undefined && !confirmed.has(namespace)) queue.add(namespace);
     },
     observed(namespace, found) {
       if (found !== bundle) queue.add(namespace);

@@ -40,6 +40,7 @@ const expectRestored = async (object: string[], field: string, damage: string[])
   await lab.kubectl([...damage, ...object]);
   await expect.poll(() => read(object, field), eventually).toBe(before);
 };
+const decode = (base64: string): string => Buffer.from(base64, "base64").toString();
 const remove = ["delete", "--wait=false"];
 
 beforeAll(async () => {
@@ -70,6 +71,18 @@ test("restores a deleted or emptied CA ConfigMap", async () => {
   for (const damage of [remove, ["patch", '-p={"data":null}']])
     await expectRestored(["configmap", caConfigMapName, "-n", ns], bundlePath, damage);
   expect(holding.state()).not.toBe("lost");
+});
+
+test("restores the CA ConfigMap in a namespace that is created again", async () => {
+  const name = await lab.namespace("again");
+  const configMap = ["configmap", caConfigMapName, "-n", name];
+  await lab.apply(resource(name, "orders"));
+  await expect.poll(() => read(configMap, bundlePath), eventually).not.toBe("");
+  await lab.kubectl(["delete", "namespace", name, "--timeout=50s"]);
+  await lab.apply({ apiVersion: "v1", kind: "Namespace", metadata: { name } }, resource(name, "orders"));
+  await expect
+    .poll(() => read(configMap, bundlePath), eventually)
+    .toBe(await read(secret, bundlePath).then(decode));
 });
 
 test("restores the caBundle of the webhook", async () => {
