@@ -179,7 +179,9 @@ export class Node {
   async run(...command: string[]): Promise<void> {
     const id = this.#process;
     if (id === undefined) throw new ClusterError(`${this.name} is not running`);
-    await exec("nsenter", [`--target=${id.pid}`, "--mount", "--net", "--pid", "--", ...command]);
+    // The process that created the node's PID namespace is not in it.
+    const pid = `--pid=/proc/${id.pid}/ns/pid_for_children`;
+    await exec("nsenter", [`--target=${id.pid}`, "--mount", "--net", pid, "--", ...command]);
   }
 
   async #link(state: "up" | "down") {
