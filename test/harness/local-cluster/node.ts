@@ -3,7 +3,7 @@ import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync
 import { copyFile, rm } from "node:fs/promises";
 import path from "node:path";
 import { boxScript, untilIsolated } from "./box.ts";
-import { setFrozen } from "./cgroup.ts";
+import { removeCgroups, setFrozen } from "./cgroup.ts";
 import type { Cluster } from "./cluster.ts";
 import { ClusterError, childEnvironment } from "./config.ts";
 import { exec } from "./exec.ts";
@@ -83,6 +83,8 @@ export class Node {
       signal(id, "SIGKILL");
       await ended(id);
     }
+    // A starting kubelet spends seconds on each container cgroup that is left.
+    await removeCgroups(this.cgroup);
     return this.#home.faults.add(`${this.name} powered off`, async () => {
       await this.boot();
       await this.untilReady();
