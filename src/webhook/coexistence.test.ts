@@ -193,3 +193,9 @@ test.each<[string, object[], object, object]>([
   const containers = given.map((resources, index) => ({ name: `app-${index}`, resources }));
   expect(find(injected(optedIn({}, { containers })), gate).resources).toEqual({ requests, limits });
 });
+
+test("lets the agent pass its startup probe before the grant only if the gate follows", () => {
+  const probe = (wait: string) => find(injected(optedIn({ wait })), agent).startupProbe;
+  expect(probe("Block")).toHaveProperty("httpGet.httpHeaders", [{ name: "fenceline-gate", value: "true" }]);
+  expect(probe("Start")).not.toHaveProperty("httpGet.httpHeaders");
+});

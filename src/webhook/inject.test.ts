@@ -155,10 +155,6 @@ describe("annotations", () => {
   ])("%o: init containers %j", (notes, names) => {
     const { pod } = injected(optedIn(notes));
     expect(pod.spec.initContainers?.map(({ name }) => name)).toEqual(names);
-    // The agent may pass its startup probe before the grant only if a gate follows.
-    expect(
-      JSON.stringify(agentOf(pod)?.startupProbe).includes('"httpHeaders":[{"name":"fenceline-gate"'),
-    ).toBe(names.length === 2);
     expect(inject(pod, settings)).toMatchObject({ patch: [] });
   });
 

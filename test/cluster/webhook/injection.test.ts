@@ -18,6 +18,7 @@ const settings = { ...base, image: `${imageRepository}:test` };
 let webhook: Webhook;
 let ns: string;
 let restricted: string;
+let limited: string;
 const registered: string[] = [];
 
 beforeAll(async () => {
@@ -26,7 +27,8 @@ beforeAll(async () => {
   ns = await cluster.namespace("shop");
   restricted = await cluster.namespace("strict");
   await cluster.kubectl(["label", "ns", restricted, "pod-security.kubernetes.io/enforce=restricted"]);
-  registered.push(await registerWebhook(cluster, [ns, restricted], webhook));
+  limited = await cluster.namespace("limited");
+  registered.push(await registerWebhook(cluster, [ns, restricted, limited], webhook));
   await vi.waitFor(() => create(optedIn(), ["--dry-run=server"]), { timeout: 20_000, interval: 100 });
 });
 afterAll(async () => {
@@ -101,6 +103,22 @@ describe("a pod", () => {
   test("is admitted under the restricted Pod Security level", async () => {
     const stored = await create(named(optedIn({ "wait-timeout": "60" }, strict), "strict"), [], restricted);
     expect(stored.spec.initContainers).toHaveLength(2);
+  });
+
+  test("is admitted under a pod limit that leaves room for the agent but not for a gate of its size", async () => {
+    await cluster.apply({
+      apiVersion: "v1",
+      kind: "LimitRange",
+      metadata: { name: "pods", namespace: limited },
+      spec: { limits: [{ type: "Pod", max: { cpu: "600m", memory: "144Mi" } }] },
+    });
+    const createWithLimit = (cpu: string) => {
+      const resources = { requests: { cpu: "10m" }, limits: { cpu, memory: "48Mi" } };
+      const pod = optedIn({}, { containers: [{ name: "app", image: "app:1", resources }] });
+      return create(pod, ["--dry-run=server"], limited);
+    };
+    await expect.poll(() => createWithLimit("101m").catch(String)).toContain("maximum cpu usage per Pod");
+    expect((await createWithLimit("100m")).spec.initContainers).toHaveLength(2);
   });
 
   test("accepts ephemeral containers without injecting them", async () => {

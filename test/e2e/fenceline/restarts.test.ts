@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { beforeAll, expect, test } from "vitest";
+import { until } from "../../harness/local-cluster/process.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { ensureInstalled } from "../../support/e2e/installation.ts";
 import { isLongRunning, openWorkloads, shell, type WorkloadKind } from "../../support/e2e/workloads.ts";
@@ -119,7 +120,7 @@ const restarts = {
       Promise.all(
         workloads.map(async (workload) => {
           await lab.pod(workload.namespace, await workload.podName("work")).kill(agent);
-          await expect.poll(() => agentRestarts(workload), slowly).toBe(1);
+          await until("the agent to restart", 60_000, async () => (await agentRestarts(workload)) === 1, 500);
         }),
       ),
   },
