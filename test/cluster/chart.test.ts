@@ -88,10 +88,7 @@ const values: Record<string, ValueCase> = {
     /name: fenceline\s+maxSkew: 1[^]*name: fenceline-gateway\s+maxSkew: 1/,
     gateway,
   ],
-  "image.repository": [
-    "mirror.example:5000/fenceline",
-    `image: mirror.example:5000/fenceline:${releaseVersion}`,
-  ],
+  "image.repository": ["mirror.example:5000/own", `image: mirror.example:5000/own:${releaseVersion}`],
   "image.tag": ["1.2.3", "image: ghcr.io/fenceline/fenceline:1.2.3"],
   "image.digest": [digest, `image: ghcr.io/fenceline/fenceline@${digest}`],
   "image.pullPolicy": ["Always", "imagePullPolicy: Always"],

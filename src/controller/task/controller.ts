@@ -1,7 +1,7 @@
 /** The FencedTask controller. The leader creates Jobs and records attempt outcomes. */
 import type { FencedTask } from "../../api/fenced-task.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
-import { describeLostFields, taskKeyField } from "../../api/lost-fields.ts";
+import { describeLostFields } from "../../api/lost-fields.ts";
 import { apiVersion, taskLabel } from "../../api/names.ts";
 import { isStalled } from "../../core/task-retry.ts";
 import { taskStates } from "../../core/task.ts";
@@ -86,8 +86,6 @@ export const runTasks = async (deps: TaskControllerDeps, signal: AbortSignal): P
       return {};
     }
     reportLostFields(object, getMemory(key));
-    // Without its key, the task would be evaluated against the wrong Lease.
-    if (object.lostFields?.includes(taskKeyField)) return {};
     const lease = observed.get(getTaskLock(object));
     return reconcileTask(
       deps,

@@ -23,6 +23,7 @@ import { jobNameLabel } from "../../api/names.ts";
 import { type FencedTask, readSafeSpec } from "../../api/fenced-task.ts";
 import { defaultYieldSeconds, podAnnotations, readYieldSeconds } from "../../api/injection.ts";
 import type { AttemptPod, JobObject } from "../../api/k8s.ts";
+import { taskKeyField } from "../../api/lost-fields.ts";
 import { assignRoles } from "../../core/pod-roles.ts";
 import { classifyPod, describePod } from "../../core/pod.ts";
 import { computeBackoffMs, withdrawalReasons } from "../../core/task-retry.ts";
@@ -347,6 +348,8 @@ const planJobs = ({ object, task, jobs, pods }: TaskView): TaskPlan => {
 
 /** Returns the next action for a task. */
 export const planTask = (view: TaskView): TaskPlan => {
+  // Without its key, the task would be evaluated against the wrong Lease.
+  if (view.object.lostFields?.includes(taskKeyField)) return wait();
   const { object, task } = view;
   // The garbage collector deletes the task's Jobs.
   if (object.metadata.deletionTimestamp !== undefined) return wait();
