@@ -173,10 +173,10 @@ export const missing = async (purpose: Purpose): Promise<Missing[]> => {
     ...missingPrograms("api"),
     ...(builds ? await missingBuilder() : []),
     ...(withNodes ? [...missingPrograms("nodes"), ...(await missingPrivileges())] : []),
-    ...(purpose === "e2e" ? missingMicromamba() : []),
-    // npm provides a PostgreSQL server but not its client programs.
+    // npm provides a PostgreSQL server but not its client and backup programs.
+    ...(purpose === "cluster" ? missingServer() : []),
     ...(purpose === "cluster" || purpose === "e2e"
-      ? [...missingPrograms(purpose), ...missingPrograms("sdk"), ...missingClient()]
+      ? [...missingPrograms(purpose), ...missingPrograms("sdk"), ...missingClient(), ...missingMicromamba()]
       : []),
   ];
 };
