@@ -15,7 +15,7 @@ import { type Database, describeAddress } from "../postgres/database.ts";
 import { DatabaseError } from "../postgres/errors.ts";
 import { removeSchema, SchemaError } from "../postgres/schema.ts";
 import { sql } from "../postgres/sql.ts";
-import { type TableName, tableText } from "../postgres/statements/guard.ts";
+import { tableText } from "../postgres/statements/guard.ts";
 import { parseLogin } from "../postgres/url.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { withLogin } from "./database.ts";
@@ -71,8 +71,11 @@ interface RecordedDatabase {
   warned: boolean;
 }
 
-const isIn = (tables: readonly TableName[], table: TableName): boolean =>
-  tables.some((one) => tableText(one) === tableText(table));
+type GuardedTable = ExistingGuard["tables"][number];
+
+/** A migration can rename a table, and a restore gives it another OID. */
+const findTable = (tables: readonly GuardedTable[], table: GuardedTable): GuardedTable | undefined =>
+  tables.find(({ oid }) => oid === table.oid) ?? tables.find((one) => tableText(one) === tableText(table));
 
 /** Prefers a login that can release marks, then one that installs the guard. */
 const rank = ({ installs, releases }: { installs: boolean; releases: boolean }): number =>
@@ -89,12 +92,15 @@ const restoreGuard = async (
   if (isDeepStrictEqual(now, { ...wanted, issuer: now.issuer })) return;
   await unguardTables(
     database,
-    now.tables.filter((table) => !isIn(wanted.tables, table)),
+    now.tables.filter((table) => findTable(wanted.tables, table) === undefined),
     {},
   );
   await guardTables(database, resource, {
     ...wanted,
-    tables: wanted.tables.filter((table) => isIn(now.tables, table)),
+    tables: now.tables.flatMap((table) => {
+      const original = findTable(wanted.tables, table);
+      return original === undefined ? [] : [{ ...table, keyColumn: original.keyColumn }];
+    }),
   });
 };
 

@@ -9,10 +9,17 @@ const storedGuard = z.object({
   issuer: z.string().nullable(),
   mode: z.enum(["Hold", "Once"]),
   advance: z.enum(["OnGrant", "OnFirstWrite"]),
-  tables: z.array(z.object({ schema: z.string(), name: z.string(), keyColumn: z.string().nullable() })),
+  tables: z.array(
+    z.object({ oid: z.string(), schema: z.string(), name: z.string(), keyColumn: z.string().nullable() }),
+  ),
 });
 
 export type ExistingGuard = z.infer<typeof storedGuard> & GuardPolicy;
+
+/** What a manifest can declare about a guard. */
+export type GuardSettings = Omit<ExistingGuard, "issuer" | "tables"> & {
+  tables: Omit<ExistingGuard["tables"][number], "oid">[];
+};
 
 export const hasSchema = async (database: Database): Promise<boolean> =>
   (await database.run({ text: "select from pg_namespace where nspname = 'fenceline'", row: z.unknown() }))
@@ -24,7 +31,7 @@ export const readGuard = async (database: Database, resource: string): Promise<E
   const [guard] = await database.run({
     // After a drop or a restore, another table can have a registered OID.
     text: sql`select issuer, mode, advance, to_json(array(
-        select json_build_object('schema', n.nspname, 'name', c.relname, 'keyColumn', to_jsonb(g) ->> 'key_column')
+        select json_build_object('oid', c.oid::text, 'schema', n.nspname, 'name', c.relname, 'keyColumn', to_jsonb(g) ->> 'key_column')
         from fenceline.guarded g, pg_class c join pg_namespace n on n.oid = c.relnamespace
         where g.resource = m.resource and (parse_ident(g.name) = array[n.nspname, c.relname]::text[] or c.oid = g.relid
           and exists (select from pg_trigger t where t.tgrelid = c.oid and t.tgname = 'fenceline_statement'))

@@ -11,7 +11,7 @@ import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "../kube/types.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { renderLoginSecret, withLogin } from "./database.ts";
-import { type ExistingGuard, readGuard } from "./guards.ts";
+import { type GuardSettings, readGuard } from "./guards.ts";
 import { fieldError, type Manifest } from "./manifests.ts";
 import { messageOf } from "../core/message.ts";
 
@@ -136,7 +136,7 @@ export const makeDevResources = (deps: {
   };
 
   /** The guard of an undeclared resource: the one that it has, or else a new one on the table of the same name. */
-  const chooseGuard = async (resource: LockName): Promise<Omit<ExistingGuard, "issuer">> => {
+  const chooseGuard = async (resource: LockName): Promise<GuardSettings> => {
     const existing = database && (await withLogin(database, clock, (one) => readGuard(one, keyOf(resource))));
     if (existing !== undefined && existing.tables.length > 0) return existing;
     const name = resource.name.slice(0, maxTableNameLength);
@@ -154,8 +154,9 @@ export const makeDevResources = (deps: {
       ...(guard.connectionTokens && { connectionTokens: true }),
       ...(guard.roles.length > 0 && { roles: guard.roles }),
       ...(guard.enforcement === "Audit" && { enforcement: guard.enforcement }),
-      tables: guard.tables.map(({ keyColumn, ...table }) => ({
-        ...table,
+      tables: guard.tables.map(({ schema, name, keyColumn }) => ({
+        schema,
+        name,
         ...(keyColumn !== null && { keyColumn }),
       })),
     };

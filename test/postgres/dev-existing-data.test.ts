@@ -4,6 +4,7 @@ import { acquire, connect } from "../../src/client/holding.ts";
 import { withLogin } from "../../src/dev/database.ts";
 import { readManifests } from "../../src/dev/manifests.ts";
 import { runServer } from "../../src/dev/server.ts";
+import { dropDdlGuard } from "../../src/postgres/schema/ddl-guard.ts";
 import { migrate } from "../../src/postgres/schema.ts";
 import { systemClock as clock, systemRandom as random } from "../../src/runtime/clock.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
@@ -117,6 +118,18 @@ test("restores the key column that a manifest changed", async () => {
     await expect.poll(db.readState).toMatchObject([{ tables: ["public.orders id"] }]);
   }
   expect(await db.readState()).toEqual(before);
+});
+
+test("keeps the guard of a table that a migration renamed during the run", async () => {
+  const db = await createDatabase();
+  await db.install("select fenceline.guard('items', 'shop/orders')");
+  {
+    await using dev = await db.startDev();
+    await dev.use();
+    // Installations without a superuser have no DDL guard.
+    await db.query(`${dropDdlGuard}; alter table items rename to goods`);
+  }
+  await expect(db.query("insert into goods values (1)")).rejects.toThrow("missing_fencing_token");
 });
 
 test("does not change or release the guard of another cluster", async () => {
