@@ -60,6 +60,18 @@ test("remove --all names the objects that it would delete with the schema, and c
   await db.query("insert into orders values (1); table invoices");
 });
 
+test.for([
+  ["sequence fenceline.numbers", "create sequence fenceline.numbers"],
+  ["fenceline.address", "create type fenceline.address as (city text)"],
+  ["table fenceline.enter", "create table fenceline.enter (id int)"],
+  ["table public.items", "alter table items owner to fenceline_prober"],
+] as const)("remove --all does not delete the application's %s", async ([name, create]) => {
+  await using db = await createDatabase();
+  await db.guard(installOrders);
+  await db.query(create);
+  expect(await db.guard("remove --all")).toMatchObject(rejected(name));
+});
+
 test("remove --all --resource does not delete the guards of other resources", async () => {
   await using db = await createDatabase();
   await db.guard(installOrders);
