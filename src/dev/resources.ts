@@ -4,12 +4,15 @@ import type { DatabaseLogin } from "../api/database-login.ts";
 import type { CustomProfiles } from "../api/gateway-profile.ts";
 import type { FencedResource } from "../api/fenced-resource.ts";
 import { apiVersion, group } from "../api/names.ts";
+import { problem } from "../api/problem.ts";
 import { resourceText } from "../api/text.ts";
 import { resolveProfile } from "../gateway/profiles.ts";
 import { fencedResourceKind, fencedTaskKind, namespaceKind, secretKind } from "../kube/kinds.ts";
 import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "../kube/types.ts";
+import { DatabaseError } from "../postgres/errors.ts";
 import type { Clock } from "../runtime/clock.ts";
+import { ProblemError } from "../runtime/http/server.ts";
 import { renderLoginSecret, withLogin } from "./database.ts";
 import { type GuardSettings, readGuard } from "./guards.ts";
 import { fieldError, type Manifest } from "./manifests.ts";
@@ -137,7 +140,13 @@ export const makeDevResources = (deps: {
 
   /** The guard of an undeclared resource: the one that it has, or else a new one on the table of the same name. */
   const chooseGuard = async (resource: LockName): Promise<GuardSettings> => {
-    const existing = database && (await withLogin(database, clock, (one) => readGuard(one, keyOf(resource))));
+    const existing =
+      database &&
+      (await withLogin(database, clock, (one) => readGuard(one, keyOf(resource))).catch((error: unknown) => {
+        if (!(error instanceof DatabaseError)) throw error;
+        const detail = `cannot read the guard of ${keyOf(resource)}: ${error.message}`;
+        throw new ProblemError(problem("not_ready", detail, { retryAfterMs: 1_000 }));
+      }));
     if (existing !== undefined && existing.tables.length > 0) return existing;
     const name = resource.name.slice(0, maxTableNameLength);
     const tables = [{ schema: "public", name, keyColumn: resource.key === undefined ? null : keyColumn }];

@@ -1,16 +1,17 @@
 /** `fenceline dev` on a database that has guards, roles or data of others. */
+import { writeFile } from "node:fs/promises";
+import path from "node:path";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
 import { acquire, connect } from "../../src/client/holding.ts";
 import { withLogin } from "../../src/dev/database.ts";
 import { readManifests } from "../../src/dev/manifests.ts";
+import { makeDevResources } from "../../src/dev/resources.ts";
 import { runServer } from "../../src/dev/server.ts";
 import { dropDdlGuard } from "../../src/postgres/schema/ddl-guard.ts";
 import { migrate } from "../../src/postgres/schema.ts";
 import { systemClock as clock, systemRandom as random } from "../../src/runtime/clock.ts";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { makeHome } from "../support/postgres/dev.ts";
-import { writeFile } from "node:fs/promises";
-import path from "node:path";
 
 let server: PostgresServer;
 let databases = 0;
@@ -61,6 +62,7 @@ const createDatabase = async () => {
       const client = connect(dev.found);
       return {
         warnings,
+        resources: makeDevResources({ client: dev.client, clock, leaseSeconds: 15, database: login }),
         events,
         async use(key?: string) {
           await (await acquire(client, "shop/orders", { waitMs: 20_000, ...(key && { key }) })).release();
@@ -103,6 +105,20 @@ test.for([
     await expect.poll(() => dev.events.join()).toContain("the guarantee is");
     expect(await db.readState()).toEqual(before);
   }
+  expect(await db.readState()).toEqual(before);
+});
+
+test("an undeclared resource is not created until its guard can be read", async () => {
+  const db = await createDatabase();
+  await db.install("select fenceline.guard('items', 'shop/orders')");
+  const before = await db.readState();
+  await using dev = await db.startDev();
+  await db.query("alter table fenceline.mark rename to hidden");
+  await expect(dev.resources.ensure({ namespace: "shop", name: "orders" })).rejects.toThrow(
+    "cannot read the guard of shop/orders",
+  );
+  await db.query("alter table fenceline.hidden rename to mark");
+  await dev.use();
   expect(await db.readState()).toEqual(before);
 });
 
