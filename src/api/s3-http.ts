@@ -63,6 +63,12 @@ export const publicationsResponse = z.object({
         token: z.string().describe("The fencing token under which it was published."),
         time: z.string().optional().describe("When it was published, if known."),
         current: z.boolean().describe("Whether readers get this version."),
+        skipped: z
+          .boolean()
+          .optional()
+          .describe(
+            "True if no holder provably replaced it, as after a rollback of the head. A prune keeps it.",
+          ),
       }),
     )
     .describe("The current and the kept publications, newest first."),
@@ -90,6 +96,12 @@ export const pruneResponse = z.object({
     })
     .optional()
     .describe("In the last response: unused data that remains for lack of proof, if any."),
+  skipped: z
+    .array(count)
+    .optional()
+    .describe(
+      "In the last response: versions that remain because a rollback of the head skipped them, if any.",
+    ),
   cursor: z.string().optional().describe("If present, repeat the request with it to continue."),
 });
 export type PruneResponse = z.infer<typeof pruneResponse>;

@@ -9,6 +9,7 @@ export interface S3Flags extends CoordinatorFlags, MergeOptions, Omit<S3Settings
   token?: string;
   upload?: string;
   fromVersion?: string;
+  discard?: string[];
   trustSize?: boolean;
   dryRun?: boolean;
   quiet?: boolean;
@@ -80,7 +81,12 @@ export const addS3 = (
     .description("make the head match a copied or restored bucket; needs Fenceline's access key")
     .argument("<location>", "ns/name, or s3://bucket/prefix, which needs no cluster")
     .option("--dry-run", "verify the files without writing")
-    .option("--trust-size", "accept a file of the published size if its content cannot be verified");
+    .option("--trust-size", "accept a file of the published size if its content cannot be verified")
+    .option(
+      "--discard <number>",
+      "let s3 prune delete this version, which a rollback of the head skipped; may be repeated",
+      (version: string, previous: string[] | undefined) => [...(previous ?? []), version],
+    );
   declare("prune", outputOptions)
     .description("delete the files that previous holders published and no kept publication uses")
     .argument("<ns/name>")

@@ -61,15 +61,13 @@ const headSchema = z.object({
   /** With `nonce`, gives every write a new body and therefore a new ETag (S2). */
   revision: count,
   nonce: z.string(),
-  /** The latest publications, oldest first. */
+  /** The latest publications, oldest first. Each replaced the one before it. */
   commits: z.array(commitSchema),
   files: z.array(manifestEntry),
   /** The last token whose directory under `data/` was empty when it was granted. */
   emptyAtGrant: tokenText.optional(),
-  /** A prune may be deleting the publications below this version, so they cannot be published again. */
+  /** A prune may be deleting the publications below this version, so only skipped ones can be published again. */
   keptFrom: count.optional(),
-  /** The version that the head had been rolled back to when a publication replaced it. A repair clears it. */
-  rolledBackTo: count.optional(),
 });
 export type HeadObject = z.infer<typeof headSchema>;
 
@@ -79,6 +77,9 @@ export const totalSize = (files: readonly { size: number }[]): number =>
   files.reduce((sum, { size }) => sum + size, 0);
 
 const maxCommits = 64;
+
+/** The commits that the next one pushes out of the head. */
+export const expiringCommits = (head: HeadObject): Commit[] => head.commits.slice(0, 1 - maxCommits);
 
 export const appendCommit = (head: HeadObject, commit: Commit, files: ManifestEntry[]): HeadObject => ({
   ...head,

@@ -53,6 +53,8 @@ export interface ListedPublication extends Publication {
   /** In RFC 3339 format. Absent if version 0.1.0 wrote or rewrote its entry in the head. */
   time?: string | undefined;
   current: boolean;
+  /** True if no holder provably replaced it, as after a rollback of the head. A prune keeps it. */
+  skipped?: boolean | undefined;
 }
 
 /** The result of a fetch. */
@@ -67,6 +69,8 @@ export interface PruneTotals {
   bytes: number;
   /** Unused objects that remain, because Fenceline cannot prove that it published and replaced them. */
   kept?: { objects: number; bytes: number; example?: string | undefined } | undefined;
+  /** Versions that remain because a rollback of the head skipped them. */
+  skipped?: number[] | undefined;
 }
 
 /** Publishing, fetching or pruning failed. Only after `outcome_unknown` may the published version have changed. */

@@ -1,4 +1,6 @@
 import { afterEach, expect, test } from "vitest";
+import { acquire } from "../../src/client/holding.ts";
+import { publishDirectory } from "../../src/client/s3.ts";
 import { environmentOf } from "../harness/seaweedfs/server.ts";
 import { fenceline, killAllRuns, script } from "../unit/cli/fenceline.ts";
 import { cli } from "../unit/cli/in-process.ts";
@@ -62,6 +64,28 @@ test("publishes under exec, fetches without a cluster, rejects a stale token, ro
   expect(await readCurrent(target)).toEqual({ a: "A" });
 });
 
+test("lists and reports a skipped version until it is discarded", async () => {
+  const { dev, options, head, at } = await startFenceline({ keepPublications: 0 });
+  const holding = await acquire(dev.connect(), resource);
+  const publish = async (a: string) => publishDirectory(holding, await makeTree({ a }), options);
+  const local = async (name: string) => (await cli(["s3", name, resource], { env: dev.env })).stdout;
+  await publish("1");
+  const Body = JSON.stringify(await head());
+  await publish("2");
+  await admin.putObject({ ...at("head.json"), Body });
+  await publish("3");
+  expect(await local("list")).toMatch(/^version 3 .*, current\nversion 2 .*, skipped\n$/);
+  expect(await local("prune")).toContain("kept version 2, which a rollback skipped: recover it with");
+
+  const env = { ...dev.env, ...environmentOf("fenceline") };
+  const repair = fenceline(["s3", "repair", resource, "--discard", "2"], env);
+  expect({ code: await repair.ended, output: repair.stdout() }).toEqual({
+    code: 0,
+    output: "pinned 0 files again; the current version is 3\ndiscarded version 2\n",
+  });
+  expect(await local("list")).toMatch(/^version 3 .*, current\n$/);
+});
+
 test("reports invalid arguments in one line", async () => {
   const { dev } = await startFenceline();
   const grant = `--resource ${resource} --token 1`;
@@ -76,6 +100,7 @@ test("reports invalid arguments in one line", async () => {
     [`publish --from-version latest ${grant}`]: "use a number from fenceline s3 list",
     [`publish --from-version 1 --merge ${grant}`]: "cannot be combined with merge",
     "fetch s3://bucket out": "use s3://bucket/prefix",
+    [`repair ${resource} --discard all`]: "--discard all is invalid",
     "prune reports": "use namespace/name",
   })) {
     const { code, stderr } = await cli(["s3", ...line.split(" ")], { env: dev.env });

@@ -198,7 +198,8 @@ describe("earlier publications", () => {
     await boundary.publish(again(1, 2));
     for (const a of ["4", "5"]) await boundary.publish(await upload(two, { a }));
     const slow = await connectBoundary({ ...spec, endpoint: proxy.url.origin });
-    const record = proxy.hold({ method: "GET", path: /0003\.json\?/ }, { skip: 1, times: 1 });
+    // The third read is the one that checks which files the kept records use.
+    const record = proxy.hold({ method: "GET", path: /0003\.json\?/ }, { skip: 2, times: 1 });
     const pruning = slow.prune({});
     await record.arrived();
     await boundary.publish(again(3, 2));

@@ -151,13 +151,14 @@ describe("a head that was rolled back", () => {
     return world;
   };
 
-  test("stops the prune until a repair, which makes the later version an earlier one", async () => {
+  test("stops the prune until a repair, which keeps the skipped version", async () => {
     const world = await rollBack();
     const { boundary, read, upload } = world;
     expect(await boundary.prune({})).toMatchObject(mismatch);
     expect(await boundary.verify()).toMatchObject({ message: containing("rolled back to version 2") });
-    expect(await repairPrefix(world)).toEqual({ version: 4, repinned: 0, rolledBackTo: 2, incomplete: [] });
-    expect(await repairPrefix(world)).toEqual({ version: 4, repinned: 0, incomplete: [] });
+    const repaired = { version: 4, repinned: 0, incomplete: [], skipped: [3] };
+    expect(await repairPrefix(world)).toEqual({ ...repaired, rolledBackTo: 2 });
+    expect(await repairPrefix(world)).toEqual(repaired);
     expect(await read()).toEqual({ a: "2" });
     expect(await boundary.publish(await upload(one, { a: "stale" }))).toMatchObject({
       code: "stale_fencing_token",
@@ -170,24 +171,22 @@ describe("a head that was rolled back", () => {
     expect(await read()).toEqual({ a: "3" });
   });
 
-  test("accepts publications under new version numbers, but still stops the prune", async () => {
+  test("accepts publications under new version numbers, and does not count the skipped one as kept", async () => {
     const world = await rollBack();
     const { boundary, upload } = world;
     await boundary.advance(token(3), "pod:c/1");
     const request = { ...(await upload(token(3), { a: "4" })), baseVersion: 2 };
     for (let tries = 0; tries < 2; tries += 1)
       expect(await boundary.publish(request)).toMatchObject({ version: 4 });
-    await boundary.publish(await upload(token(3), { a: "5" }));
-    expect(await boundary.prune({})).toMatchObject(mismatch);
-    expect(await repairPrefix(world)).toMatchObject({ version: 5, rolledBackTo: 2 });
-    expect(await boundary.prune({})).toEqual({ objects: 3, bytes: 3 });
+    expect(await boundary.prune({})).toEqual({ objects: 1, bytes: 1, skipped: [3] });
+    expect(await boundary.list()).toMatchObject({ publications: [4, 3, 2].map((version) => ({ version })) });
   });
 
   test("to nothing gets the newest recorded files from a repair", async () => {
     const world = await rollBack();
     const Body = JSON.stringify({ ...(await world.head()), mark: "0", commits: [], files: [] });
     await admin.putObject({ ...world.at("head.json"), Body });
-    expect(await repairPrefix(world)).toMatchObject({ version: 4, rolledBackTo: 0 });
+    expect(await repairPrefix(world)).toMatchObject({ version: 4, rolledBackTo: 0, skipped: [1, 2, 3] });
     expect(await world.read()).toEqual({ a: "3" });
   });
 });

@@ -171,7 +171,10 @@ export const pruneFully = async (boundary: PublishingBoundary, dryRun: boolean) 
 };
 
 /** Does what `fenceline s3 repair` does. */
-export const repairPrefix = ({ spec }: { spec: Spec }, options?: { dryRun?: boolean; trustSize?: boolean }) =>
+export const repairPrefix = (
+  { spec }: { spec: Spec },
+  options?: { dryRun?: boolean; trustSize?: boolean; discard?: number[] },
+) =>
   withBucket(spec, { s3: { ...s3, credentials: credentialsOf("fenceline") } }, (bucket) =>
     repair(
       { bucket, clock: systemClock, random: systemRandom },

@@ -1,10 +1,26 @@
 /**
  * One record per publication, stored beside the head. A record is copied from a stored head, so it proves that its
  * files were published. Records are not part of the head, whose size is limited and which 0.1.0 rewrites without them.
+ *
+ * A prune needs proof that a recorded publication was replaced. Without it, the publication counts as skipped by a
+ * rollback of the head, and is kept. Losing a proof therefore never loses data.
+ *
+ * | proof | written by |
+ * | --- | --- |
+ * | the head lists the record's commit before a later one | every publication, including those of 0.1.0 |
+ * | the marker `<version>.replaced` | the publication or repair that pushes the commit out of the head |
+ * | the marker `<version>.discarded` | an operator, with `s3 repair --discard` |
  */
 import { z } from "zod";
 import type { Bucket } from "../../s3/bucket.ts";
-import { type Commit, commitSchema, type HeadObject, manifestEntry, versionOf } from "../../s3/head.ts";
+import {
+  type Commit,
+  commitSchema,
+  expiringCommits,
+  type HeadObject,
+  manifestEntry,
+  versionOf,
+} from "../../s3/head.ts";
 import { forEachConcurrently } from "../../s3/transfer.ts";
 import { type ListedPublication, PublicationError } from "../../s3/types.ts";
 import type { HeadDeps } from "./head-store.ts";
@@ -12,14 +28,19 @@ import type { HeadDeps } from "./head-store.ts";
 const historyPrefix = "fenceline-history/";
 
 /** Padded, so that key order is version order. */
-const recordKey = (version: number): string => `${historyPrefix}${String(version).padStart(16, "0")}.json`;
+const keyStem = (version: number): string => `${historyPrefix}${String(version).padStart(16, "0")}.`;
+const recordKey = (version: number): string => `${keyStem(version)}json`;
+const versionOfKey = (key: string): number => Number.parseInt(key.slice(historyPrefix.length), 10);
+
+type Marker = "replaced" | "discarded";
+const markerKey = (version: number, marker: Marker): string => keyStem(version) + marker;
 
 const recordSchema = z.object({ format: z.literal(1), commit: commitSchema, files: z.array(manifestEntry) });
 export type PublicationRecord = z.infer<typeof recordSchema> & { etag: string };
 
-/** The lowest version that may be published again. It never falls below a version that a prune has retired (S7). */
+/** The lowest version that `keep` covers. It never falls below a version that a prune has retired (S7). */
 export const firstKeptVersion = (head: HeadObject, keep: number): number =>
-  Math.max(head.keptFrom ?? 0, versionOf(head) - keep);
+  Math.max(head.keptFrom ?? 0, head.commits.at(-1 - keep)?.version ?? 0);
 
 /** The recorded versions, ascending, starting at `from`. Stops after `max`. */
 export const listRecords = async (
@@ -30,7 +51,7 @@ export const listRecords = async (
 ): Promise<number[]> => {
   const versions: number[] = [];
   for await (const key of bucket.listKeys(historyPrefix, signal, recordKey(Math.max(from - 1, 0)))) {
-    const version = Number.parseInt(key.slice(historyPrefix.length), 10);
+    const version = versionOfKey(key);
     if (version >= from && key === recordKey(version) && versions.push(version) >= max) break;
   }
   return versions;
@@ -72,12 +93,55 @@ export const recordCurrent = async (bucket: Bucket, { commits, files }: HeadObje
   if (commit !== undefined) await writeRecord(bucket, { commit, files, etag: null }, signal);
 };
 
-/** Deletes the oldest version of the record first, so that an interruption uncovers no outdated one. */
+/** Version 0.1.0 reuses version numbers after a rollback, so the number does not identify a publication. */
+export const isRecordOf = ({ commit }: PublicationRecord, other: Commit | undefined): boolean =>
+  commit.token === other?.token && commit.upload === other.upload;
+
+export const writeMarker = async (bucket: Bucket, version: number, marker: Marker, signal: AbortSignal) => {
+  await bucket.put(markerKey(version, marker), JSON.stringify({ format: 1 }), null, signal);
+};
+
+/** Preserves the proof that a stored head is about to lose. Call it before appending a commit. */
+export const markExpiring = async (bucket: Bucket, head: HeadObject, signal: AbortSignal): Promise<void> => {
+  for (const commit of expiringCommits(head)) {
+    const record = await readRecord(bucket, commit.version, signal).catch((error: unknown) => {
+      // An unreadable record must not block publications.
+      if (!(error instanceof PublicationError)) throw error;
+    });
+    if (record && isRecordOf(record, commit)) await writeMarker(bucket, commit.version, "replaced", signal);
+  }
+};
+
+/** The recorded versions below the current one that no holder provably replaced, ascending. */
+export const findUnreplaced = async (
+  bucket: Bucket,
+  head: HeadObject,
+  signal: AbortSignal,
+): Promise<{ skipped: number[]; discarded: number[] }> => {
+  const keys = new Set<string>();
+  for await (const key of bucket.listKeys(historyPrefix, signal)) keys.add(key);
+  const unreplaced = new Set<number>();
+  for (const key of keys) {
+    const version = versionOfKey(key);
+    if (key === recordKey(version) && version < versionOf(head) && !keys.has(markerKey(version, "replaced")))
+      unreplaced.add(version);
+  }
+  const listed = head.commits.filter(({ version }) => unreplaced.has(version));
+  await forEachConcurrently(listed, signal, async (commit, signal) => {
+    const record = await readRecord(bucket, commit.version, signal);
+    if (record === undefined || isRecordOf(record, commit)) unreplaced.delete(commit.version);
+  });
+  const isDiscarded = (version: number) => keys.has(markerKey(version, "discarded"));
+  const versions = [...unreplaced];
+  return { skipped: versions.filter((each) => !isDiscarded(each)), discarded: versions.filter(isDiscarded) };
+};
+
+/** Deletes the oldest version first and the markers last, so that an interruption uncovers no outdated state. */
 export const removeRecord = async (bucket: Bucket, version: number, signal: AbortSignal): Promise<void> => {
-  const key = recordKey(version);
-  const { value: page } = await bucket.listVersions(key, signal).next();
-  for (const stored of page?.versions.toReversed() ?? [])
-    if (stored.key === key) await bucket.remove(stored, signal);
+  const { value: page } = await bucket.listVersions(keyStem(version), signal).next();
+  for (const key of [recordKey(version), markerKey(version, "replaced"), markerKey(version, "discarded")])
+    for (const stored of page?.versions.toReversed() ?? [])
+      if (stored.key === key) await bucket.remove(stored, signal);
 };
 
 /** Newest first. After a rollback of the head, it includes versions above the current one. */
@@ -88,7 +152,9 @@ export const listPublications = async (
 ): Promise<ListedPublication[]> => {
   const current = versionOf(head);
   const commits: Commit[] = head.commits.slice(-1);
-  const recorded = await listRecords(bucket, firstKeptVersion(head, keep), signal);
+  const { skipped } = await findUnreplaced(bucket, head, signal);
+  const kept = await listRecords(bucket, firstKeptVersion(head, keep), signal);
+  const recorded = [...new Set([...skipped, ...kept])];
   await forEachConcurrently(recorded, signal, async (version, signal) => {
     const record = version === current ? undefined : await readRecord(bucket, version, signal);
     if (record !== undefined) commits.push(record.commit);
@@ -101,6 +167,7 @@ export const listPublications = async (
       token,
       time,
       current: version === current,
+      ...(skipped.includes(version) && { skipped: true }),
     }))
     .toSorted((a, b) => b.version - a.version);
 };

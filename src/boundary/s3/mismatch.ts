@@ -2,7 +2,7 @@
 import type { Bucket } from "../../s3/bucket.ts";
 import { type HeadObject, type ManifestEntry, versionOf } from "../../s3/head.ts";
 import { type HeadAccess, readHead } from "./head-store.ts";
-import { listRecords, readRecord } from "./history.ts";
+import { isRecordOf, listRecords, readRecord } from "./history.ts";
 import { findMissing, pinOf } from "./pins.ts";
 
 /** Files that one probe checks. */
@@ -20,12 +20,8 @@ export const isRolledBack = async (
   const version = versionOf(head);
   const recorded = await listRecords(bucket, version, signal, 2);
   if (recorded.some((each) => each > version)) return true;
-  // Version 0.1.0 reuses version numbers after a rollback.
   const record = recorded.length === 0 ? undefined : await readRecord(bucket, version, signal);
-  const commit = head.commits.at(-1);
-  return (
-    record !== undefined && (record.commit.token !== commit?.token || record.commit.upload !== commit.upload)
-  );
+  return record !== undefined && !isRecordOf(record, head.commits.at(-1));
 };
 
 /**
@@ -41,14 +37,12 @@ export const findMismatch = async (
 ): Promise<{ message: string; missing?: ManifestEntry | undefined } | "superseded" | undefined> => {
   const { bucket, resource } = deps;
   const version = versionOf(head);
-  const rolledBack = (to: number) =>
-    `the head was rolled back to version ${to} after later versions were published: run fenceline s3 repair ${resource}`;
-  if (head.rolledBackTo !== undefined) return { message: rolledBack(head.rolledBackTo) };
+  const rolledBack = `the head was rolled back to version ${version} after later versions were published: run fenceline s3 repair ${resource}`;
   const [missing] = await findMissing(bucket, files, signal);
   if (missing === undefined && !(await isRolledBack(bucket, head, signal))) return undefined;
   const now = await readHead(deps, signal);
   if (now === undefined || versionOf(now.head) !== version) return "superseded";
-  return { missing, message: missing ? describeMissing(deps, version, missing) : rolledBack(version) };
+  return { missing, message: missing ? describeMissing(deps, version, missing) : rolledBack };
 };
 
 /** Returns a check of bounded cost. Successive calls cycle through the files, and stay at one that is missing. */

@@ -1,6 +1,6 @@
 /**
- * Deletes the object versions that a holder provably uploaded and published, once no kept publication uses them (S7).
- * A request does a bounded part of the work and returns a cursor.
+ * Deletes the object versions that a holder provably uploaded, published and replaced, once no kept publication uses
+ * them (S7). A request does a bounded part of the work and returns a cursor.
  *
  * | step | action |
  * | --- | --- |
@@ -25,7 +25,7 @@ import {
 } from "../../s3/head.ts";
 import { forEachConcurrently } from "../../s3/transfer.ts";
 import { type HeadChange, type HeadDeps, readHead, updateHead } from "./head-store.ts";
-import { firstKeptVersion, listRecords, readRecord, removeRecord } from "./history.ts";
+import { findUnreplaced, firstKeptVersion, listRecords, readRecord, removeRecord } from "./history.ts";
 import { findMismatch } from "./mismatch.ts";
 import { findMissing, maxConcurrentRequests, pinOf } from "./pins.ts";
 import { requireOpen } from "./publish.ts";
@@ -54,10 +54,12 @@ const parseCursor = (text = ""): Cursor => {
   }
 };
 
-/** A head and the lowest version that it keeps. */
+/** A head, the lowest version that it keeps, and the versions that no holder replaced. */
 interface Retention {
   head: HeadObject;
   keptFrom: number;
+  skipped: number[];
+  discarded: number[];
 }
 
 const changed = ({ resource }: HeadDeps): Problem =>
@@ -71,36 +73,41 @@ const checkHead = async (deps: HeadDeps, head: HeadObject, signal: AbortSignal) 
   return mismatch && problem("head_mismatch", `the head does not match the bucket: ${mismatch.message}`);
 };
 
-/** Returns a head after which no publication can use a version below `keptFrom`. */
-const retire = (deps: HeadDeps, { head: checked, keptFrom }: Retention, signal: AbortSignal) =>
+/** Returns a head after which no publication can use a version below `keptFrom`, except a skipped one. */
+const retire = (deps: HeadDeps, { head: checked, keptFrom, discarded }: Retention, signal: AbortSignal) =>
   updateHead(deps, signal, (found): HeadChange<HeadObject | Problem> => {
     const head = requireOpen(deps, found);
     if ("code" in head) return { result: head };
-    if (versionOf(head) < versionOf(checked) || head.rolledBackTo !== undefined)
-      return { result: changed(deps) };
-    return { result: head, ...((head.keptFrom ?? 0) < keptFrom && { next: { ...head, keptFrom } }) };
+    if (versionOf(head) < versionOf(checked)) return { result: changed(deps) };
+    const stored = head.keptFrom ?? 0;
+    // A discard does not write the head, so this write has to fail a publication that saw the version as skipped.
+    if (stored >= keptFrom && !discarded.some((version) => version < keptFrom)) return { result: head };
+    return { result: head, next: { ...head, keptFrom: Math.max(stored, keptFrom) } };
   });
 
 /** Drops every version of a key that a kept publication names, because a repair may pin another version of it. */
 const withoutKept = async <T extends { key: string }>(
   bucket: Bucket,
-  { head, keptFrom }: Retention,
+  { head, keptFrom, skipped }: Retention,
   candidates: readonly T[],
   signal: AbortSignal,
 ): Promise<T[]> => {
   const unused = new Set(candidates.map(({ key }) => key));
   for (const { key } of head.files) unused.delete(key);
   if (unused.size === 0) return [];
-  await forEachConcurrently(await listRecords(bucket, keptFrom, signal), signal, async (version, signal) => {
-    for (const { key } of (await readRecord(bucket, version, signal))?.files ?? []) unused.delete(key);
-  });
+  const keep = (versions: number[]) =>
+    forEachConcurrently(versions, signal, async (version, signal) => {
+      for (const { key } of (await readRecord(bucket, version, signal))?.files ?? []) unused.delete(key);
+    });
+  await keep(skipped);
+  await keep(await listRecords(bucket, keptFrom, signal));
   return candidates.filter(({ key }) => unused.has(key));
 };
 
 /** Collects the next files of retired records, and the records that then have no further use. */
 const collectBatch = async (
   bucket: Bucket,
-  { head, keptFrom }: Retention,
+  { head, keptFrom, skipped }: Retention,
   [from, offset]: [number, number],
   signal: AbortSignal,
 ) => {
@@ -120,6 +127,7 @@ const collectBatch = async (
     if (position === maxBatchRecords) return batch([version, 0]);
     const owned = following ?? (await readOwned(version));
     following = await readOwned(versions[position + 1]);
+    if (skipped.includes(version)) continue;
     // A file that a merge carried over is left to the last record that has it.
     const carried = new Set(following.map(pinOf));
     for (const [index, file] of owned.entries()) {
@@ -208,7 +216,11 @@ export const prune = async (
   const { bucket } = deps;
   const head = requireOpen(deps, (await readHead(deps, signal))?.head);
   if ("code" in head) return head;
-  const retention = { head, keptFrom: firstKeptVersion(head, deps.keep) };
+  const retention = {
+    head,
+    keptFrom: firstKeptVersion(head, deps.keep),
+    ...(await findUnreplaced(bucket, head, signal)),
+  };
   let cursor = parseCursor(text);
   let removed = { objects: 0, bytes: 0 };
   if (cursor.next !== undefined) {
@@ -227,6 +239,8 @@ export const prune = async (
   cursor = await survey(bucket, retention, cursor, signal);
   if (cursor.after !== undefined) return { ...removed, cursor: JSON.stringify(cursor) };
   const { objects, bytes, example } = cursor;
-  if (objects <= 0) return removed;
-  return { ...removed, kept: { objects, bytes: Math.max(bytes, 0), ...(!dryRun && { example }) } };
+  const { skipped } = retention;
+  const result = { ...removed, ...(skipped.length > 0 && { skipped }) };
+  if (objects <= 0) return result;
+  return { ...result, kept: { objects, bytes: Math.max(bytes, 0), ...(!dryRun && { example }) } };
 };

@@ -25,7 +25,14 @@ import {
 import { forEachConcurrently } from "../../s3/transfer.ts";
 import type { Publication } from "../../s3/types.ts";
 import { type HeadChange, type HeadDeps, isStoreFailure, updateHead } from "./head-store.ts";
-import { firstKeptVersion, listRecords, readRecord, recordCurrent } from "./history.ts";
+import {
+  findUnreplaced,
+  firstKeptVersion,
+  listRecords,
+  markExpiring,
+  readRecord,
+  recordCurrent,
+} from "./history.ts";
 import { describeMissing } from "./mismatch.ts";
 import { findMissing } from "./pins.ts";
 import { countRejection } from "./rejections.ts";
@@ -157,7 +164,9 @@ const findKeptFiles = async (
   signal: AbortSignal,
 ): Promise<ManifestEntry[] | Problem> => {
   const { bucket, resource, keep } = deps;
-  const isKept = version >= firstKeptVersion(head, keep);
+  const isKept =
+    version >= firstKeptVersion(head, keep) ||
+    (await findUnreplaced(bucket, head, signal)).skipped.includes(version);
   const source = version === versionOf(head) ? head : isKept && (await readRecord(bucket, version, signal));
   if (!source)
     return problem(
@@ -213,12 +222,12 @@ export const publish = async (
 
     const recorded = await listRecords(bucket, baseVersion, signal);
     if (!recorded.includes(baseVersion)) await recordCurrent(bucket, head, signal);
+    await markExpiring(bucket, head, signal);
     // A later record means that the head was rolled back, or else that the write below fails its condition.
     const latest = recorded.at(-1) ?? baseVersion;
-    const rolledBackTo = head.rolledBackTo ?? (latest > baseVersion ? baseVersion : undefined);
     const publication = { version: latest + 1, files: files.length, bytes: totalSize(files) };
     const commit = { token, upload, digest, ...publication, time: formatMicroTime(deps.clock.wall()) };
-    written = { ...appendCommit(head, commit, files), rolledBackTo };
+    written = appendCommit(head, commit, files);
     return { result: publication, next: written };
   });
   // The record reveals a rollback of the head. If it cannot be written now, the next publication writes it.

@@ -18,7 +18,15 @@ import { forEachConcurrently } from "../../s3/transfer.ts";
 import { PublicationError } from "../../s3/types.ts";
 import { findCopy } from "./find-copy.ts";
 import { type HeadAccess, readHead, updateHead } from "./head-store.ts";
-import { listRecords, readRecord, recordCurrent, writeRecord } from "./history.ts";
+import {
+  findUnreplaced,
+  listRecords,
+  markExpiring,
+  readRecord,
+  recordCurrent,
+  writeMarker,
+  writeRecord,
+} from "./history.ts";
 import { isRolledBack } from "./mismatch.ts";
 import { findMissing, pinOf } from "./pins.ts";
 
@@ -26,6 +34,8 @@ interface RepairOptions {
   dryRun?: boolean;
   /** Accept a copy whose content cannot be verified. It is never pruned. */
   trustSize?: boolean;
+  /** Skipped versions that a prune may treat as replaced. */
+  discard?: readonly number[] | undefined;
   onProgress: (verifiedFiles: number) => void;
 }
 
@@ -38,6 +48,8 @@ interface RepairResult {
   rolledBackTo?: number | undefined;
   /** Earlier versions with a file that has no copy. */
   incomplete: number[];
+  /** Versions that a rollback skipped and that are not discarded. */
+  skipped: number[];
 }
 
 type RepairDeps = Omit<HeadAccess, "resource">;
@@ -77,13 +89,14 @@ const makeRepinner = ({ bucket }: RepairDeps, options: RepairOptions, signal: Ab
 
 const failure = (cause: string) => new PublicationError("head_mismatch", `cannot repair: ${cause}`);
 
-/** @throws PublicationError, before any write, if a file of the current version has no copy. */
+/** @throws PublicationError, before any write, if a file of the current version has no copy, or `discard` is invalid. */
 export const repair = async (
   deps: RepairDeps,
   options: RepairOptions,
   signal: AbortSignal,
 ): Promise<RepairResult> => {
   const { bucket, clock, random } = deps;
+  const { discard = [] } = options;
   const url = bucket.url(headKey);
   const stored = await bucket.read({ key: headKey }, signal);
   if (stored === undefined)
@@ -118,9 +131,9 @@ export const repair = async (
       throw failure(
         `${lost[0]} (${lost.length} of ${files.length} files affected): copy the published content there or publish again; for a store whose ETags are not MD5 digests, use --trust-size`,
       );
-    let next: HeadObject = { ...head, files, rolledBackTo: undefined };
+    let next: HeadObject = { ...head, files };
     if (newest !== undefined) {
-      // A new number turns the later publications into earlier ones, which a holder can publish again.
+      // A new number turns the later publications into skipped ones, which a holder can publish again.
       const { token, version } = newest.commit;
       if (BigInt(token) > markOf(head)) next = { ...next, mark: token, holder: null };
       const id = { token: next.mark, upload: `repair-${random.uuid()}`, digest: "" };
@@ -130,16 +143,33 @@ export const repair = async (
     }
     if (Buffer.byteLength(JSON.stringify(next)) > maxRepairedBytes)
       throw failure(`this store's version IDs make ${url} too large: publish again with fewer files`);
+    const { skipped, discarded } = await findUnreplaced(bucket, next, signal);
+    const invalid = discard.find((version) => !skipped.includes(version) && !discarded.includes(version));
+    if (invalid !== undefined)
+      throw new PublicationError(
+        "unknown_version",
+        `cannot discard version ${invalid} of ${resource}: choose one that fenceline s3 list shows as skipped`,
+      );
 
     // The head is written last, so a prune stays stopped if the repair is interrupted.
     const incomplete = await repinRecords(versions);
-    const isNeeded = !options.dryRun && (isChanged || isBehind || head.rolledBackTo !== undefined);
-    if (isNeeded && isBehind) await recordCurrent(bucket, { ...head, files }, signal);
-    const rolledBackTo = head.rolledBackTo ?? (isBehind ? versionOf(head) : undefined);
-    const result = { version: versionOf(next), repinned: repinned.size, rolledBackTo, incomplete };
+    const isNeeded = !options.dryRun && (isChanged || isBehind);
+    if (isNeeded && isBehind) {
+      await recordCurrent(bucket, { ...head, files }, signal);
+      await markExpiring(bucket, head, signal);
+    }
+    const rolledBackTo = isBehind ? versionOf(head) : undefined;
+    const result = {
+      version: versionOf(next),
+      repinned: repinned.size,
+      rolledBackTo,
+      incomplete,
+      skipped: skipped.filter((version) => !discard.includes(version)),
+    };
     return { result, ...(isNeeded && { next }) };
   });
   const { head } = (await readHead(access, signal)) ?? {};
   if (head !== undefined && !options.dryRun) await recordCurrent(bucket, head, signal);
+  if (!options.dryRun) for (const version of discard) await writeMarker(bucket, version, "discarded", signal);
   return repaired;
 };

@@ -85,6 +85,14 @@ const counted = (count: number, noun: string): string => `${count} ${noun}${coun
 const describe = ({ version, files, bytes }: Publication): string =>
   `version ${version} (${counted(files, "file")}, ${formatBytes(bytes)})`;
 
+const describeSkipped = (version: number): string =>
+  `kept version ${version}, which a rollback skipped: recover it with s3 publish --from-version ${version}, or give it up with s3 repair --discard ${version}`;
+
+const parseVersion = (flag: string, text: string): number => {
+  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
+  throw new CliError("usage", `${flag} ${text} is invalid: use a number from fenceline s3 list`);
+};
+
 const commands = {
   async publish(invocation) {
     const { flags } = invocation;
@@ -94,12 +102,8 @@ const commands = {
         "usage",
         "specify either a directory or --upload or --from-version: see fenceline s3 publish --help",
       );
-    if (flags.fromVersion !== undefined && !/^[1-9]\d{0,14}$/.test(flags.fromVersion))
-      throw new CliError(
-        "usage",
-        `--from-version ${flags.fromVersion} is invalid: use a number from fenceline s3 list`,
-      );
-    const fromVersion = flags.fromVersion === undefined ? undefined : Number(flags.fromVersion);
+    const fromVersion =
+      flags.fromVersion === undefined ? undefined : parseVersion("--from-version", flags.fromVersion);
     const { resource, token } = readGrant(invocation);
     const result = await withCoordinator(resource, invocation, (deps) =>
       directory === undefined
@@ -141,24 +145,25 @@ const commands = {
     const publications = await withCoordinator(invocation.args[0] ?? "", invocation, listKept);
     const lines = publications.map(
       (each) =>
-        `${describe(each)}, token ${each.token}${each.time ? `, ${each.time}` : ""}${each.current ? ", current" : ""}`,
+        `${describe(each)}, token ${each.token}${each.time ? `, ${each.time}` : ""}${each.current ? ", current" : ""}${each.skipped ? ", skipped" : ""}`,
     );
     return { result: { publications }, text: lines.join("\n") || "nothing is published" };
   },
 
   async repair(invocation) {
     const { args, flags, deps, signal, show } = invocation;
+    const discard = (flags.discard ?? []).map((text) => parseVersion("--discard", text));
     const location = await findLocation(args[0] ?? "", invocation);
     const onProgress = (files: number) => show(`verified ${counted(files, "file")}`);
     const result = await withBucket(location, { s3: flags, signal }, (bucket) =>
-      repair({ bucket, clock: deps.clock, random: deps.random }, { ...flags, onProgress }, signal),
+      repair({ bucket, clock: deps.clock, random: deps.random }, { ...flags, discard, onProgress }, signal),
     );
-    const { version, repinned, rolledBackTo, incomplete } = result;
+    const { version, repinned, rolledBackTo, incomplete, skipped } = result;
     const lines = [
       `${flags.dryRun ? "would pin" : "pinned"} ${counted(repinned, "file")} again; the current version ${flags.dryRun ? "would be" : "is"} ${version}`,
-      ...(rolledBackTo === undefined
-        ? []
-        : [`the head was rolled back to version ${rolledBackTo}: check fenceline s3 list before you prune`]),
+      ...(rolledBackTo === undefined ? [] : [`the head was rolled back to version ${rolledBackTo}`]),
+      ...discard.map((each) => `${flags.dryRun ? "would discard" : "discarded"} version ${each}`),
+      ...skipped.map(describeSkipped),
       ...incomplete.map((each) => `version ${each} has missing files and cannot be published again`),
     ];
     return { result, text: lines.join("\n") };
@@ -171,11 +176,11 @@ const commands = {
     const result = await withCoordinator(args[0] ?? "", invocation, (deps) =>
       pruneAll(deps, flags.dryRun, (totals) => show(`${summarize(totals)} so far`)),
     );
-    const { kept } = result;
+    const { kept, skipped = [] } = result;
     const report =
       kept &&
       `\nkept ${counted(kept.objects, "unused object")} (${formatBytes(kept.bytes)}) without proof that Fenceline published and replaced ${kept.objects === 1 ? "it" : "them"}${kept.example ? `, such as ${kept.example}` : ""}`;
-    return { result, text: summarize(result) + (report ?? "") };
+    return { result, text: [summarize(result) + (report ?? ""), ...skipped.map(describeSkipped)].join("\n") };
   },
 } satisfies Record<string, (invocation: S3Invocation) => Promise<{ result: object; text: string }>>;
 
