@@ -6,13 +6,15 @@ import type { DevServer } from "../../src/runtime/dev-server.ts";
 import { fenceline } from "../unit/cli/fenceline.ts";
 import { type makePrefix, makeTree, resource, s3, writeManifests } from "./support.ts";
 
+/** Without `spec`, the stored resource is left as it is. */
 export const startKept = async (
   home: string,
-  spec: ReturnType<typeof makePrefix>["spec"],
+  spec: ReturnType<typeof makePrefix>["spec"] | undefined,
   program?: string,
 ) => {
   const env = { HOME: home, FENCELINE_DEV: `${home}/dev` };
-  const args = ["dev", "-o", "json", "-f", await writeManifests(spec), "--keep", `${home}/state`];
+  const manifests = spec === undefined ? [] : ["-f", await writeManifests(spec)];
+  const args = ["dev", "-o", "json", ...manifests, "--keep", `${home}/state`];
   const run = fenceline(args, env, [], program);
   const stop = async () => {
     run.child.kill("SIGTERM");
