@@ -30,7 +30,8 @@ const subjects = {
   "wait-timeout": { kind: "Deployment", annotations: { "wait-timeout": "900" } },
   Fail: { kind: "Deployment", annotations: { wait: "Fail" } },
   Skip: { kind: "Job", annotations: { wait: "Skip" }, restartPolicy: "OnFailure" },
-  holder: { kind: "Deployment", holds: true },
+  // Under Terminate, an agent that restarts slowly fails the liveness probe, and the application restarts with its lease.
+  holder: { kind: "Deployment", annotations: { "on-loss": "Report" }, holds: true },
 } satisfies Record<string, Subject>;
 
 const containers = ["app", "helper", "migrate", "relay"];
