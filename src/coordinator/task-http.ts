@@ -5,6 +5,7 @@
 import type { FastifyRequest } from "fastify";
 import { maxCheckpointBodyBytes } from "../api/agent-config.ts";
 import { type FencedTask, readLimits, readSafeSpec } from "../api/fenced-task.ts";
+import { describeLostFields, taskKeyField } from "../api/lost-fields.ts";
 import type { Verb } from "../api/names.ts";
 import { type Problem, problem } from "../api/problem.ts";
 import * as api from "../api/task-http.ts";
@@ -152,6 +153,11 @@ export const addTaskRoutes = (
     targets.set(request, { task: key, resource: keyOf(resource), identity: who.identity });
     const refused = await auth.authorize(who, verb, resource);
     if (refused !== undefined) throw new ProblemError(refused);
+    // Without its key, the task would compare the attempt with the wrong Lease.
+    if (verb === "acquire" && found.object.lostFields?.includes(taskKeyField))
+      throw new ProblemError(
+        problem("not_ready", `${key}: ${describeLostFields([taskKeyField])}`, { retryAfterMs: 1000 }),
+      );
     const answer = (task: Task) => toResponse(found.object, task);
     return { who, ref, key, spec, status, stored: loadTask(found.object), resource, answer };
   };

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { respondWithStatus } from "../../test/harness/in-memory/faults.ts";
 import { caller, makeWorld } from "../../test/harness/in-memory/world.ts";
 import type { Boundary } from "../boundary/port.ts";
+import { makeBoundaries } from "../boundary/registry.ts";
 import type { ResourceSpec } from "../core/resource.ts";
 import type { Token } from "../core/token.ts";
 import { silentLogger } from "../runtime/logger.ts";
@@ -99,4 +100,22 @@ test.each<[string, Partial<Boundary>, number | string]>([
     (error: Error) => error.message,
   );
   expect(await counted).toBe(expected);
+});
+
+test("does not report an empty ledger while the resource has lost spec fields", async () => {
+  const { world, one } = await start();
+  const lost = {
+    boundary: { type: "Gateway" },
+    lostFields: ["spec.keys"] as readonly string[],
+  } as ResourceSpec;
+  const resources = makeTaskResources({
+    leases: world.leases,
+    cache: one.cache,
+    log: silentLogger,
+    resources: { cached: () => lost, fresh: async () => lost },
+    boundaries: makeBoundaries({}),
+  });
+  await expect(resources.activity(world.orders)).rejects.toMatchObject({
+    problem: { code: "outcome_unknown", condition: "BoundaryGuarded/FieldsLost" },
+  });
 });

@@ -36,27 +36,31 @@ export interface TaskResources {
   checkpointMs(resource: LockName): Promise<number | undefined>;
 }
 
-const boundaryUnreachableError = (name: ResourceName, message: string): ProblemError =>
+const boundaryUnreachableError = (
+  name: ResourceName,
+  message: string,
+  reason = "BoundaryUnreachable",
+): ProblemError =>
   new ProblemError(
     problem(
       "outcome_unknown",
       `cannot read unresolved side effects from the boundary of ${keyOf(name)} (${message}): retry`,
-      { condition: "BoundaryGuarded/BoundaryUnreachable", retryAfterMs: 1000 },
+      { condition: `BoundaryGuarded/${reason}`, retryAfterMs: 1000 },
     ),
   );
 
 export const makeTaskResources = (
   deps: Pick<CoordinatorDeps, "leases" | "cache" | "log" | "resources" | "boundaries">,
 ): TaskResources => {
-  /** Returns undefined if the resource has no boundary, and throws if it is unreachable. */
+  /** Returns undefined if the resource has no boundary, and throws if its ledger may exist but cannot be read. */
   const findBoundary = async (lock: LockName): Promise<Boundary | undefined> => {
     const name = { namespace: lock.namespace, name: lock.name };
     const resource = deps.resources.cached(name) ?? (await deps.resources.fresh(name));
     const uid = deps.cache.get(name)?.lease.view.uid;
     if (resource === undefined || uid === undefined) return undefined;
     const access = await deps.boundaries.find(resource, uid);
-    if (access.kind === "unready" && access.reason === "BoundaryUnreachable")
-      throw boundaryUnreachableError(name, access.message);
+    if (access.kind === "unready" && ["BoundaryUnreachable", "FieldsLost"].includes(access.reason))
+      throw boundaryUnreachableError(name, access.message, access.reason);
     return access.kind === "ready" ? access.boundary : undefined;
   };
 
