@@ -4,7 +4,13 @@ import type { Definition } from "../../api/crd.ts";
 import { fencedResourceDefinition } from "../../api/fenced-resource.ts";
 import { fencedTaskDefinition } from "../../api/fenced-task.ts";
 import { objectMetaSchema } from "../../api/k8s.ts";
-import { describeLostFields, type LostFields, selectValues, taskKeyField } from "../../api/lost-fields.ts";
+import {
+  describeLostFields,
+  keysField,
+  type LostFields,
+  selectValues,
+  taskKeyField,
+} from "../../api/lost-fields.ts";
 import { apiVersion } from "../../api/names.ts";
 import { defineKind } from "../../kube/kinds.ts";
 import type { KubeObject } from "../../kube/types.ts";
@@ -57,12 +63,15 @@ const checkLostFields = (
     const { lostFields } = object;
     if (lostFields === undefined) return [];
     const isStopped = definition.kind !== "FencedTask" || lostFields.includes(taskKeyField);
+    const first = lostFields.some((field) => field === keysField || field === taskKeyField)
+      ? ", which the manifest then cannot restore, stop the holders of keys and run"
+      : "";
     return [
       {
         result: isStopped ? "error" : "warning",
         ...identify(definition, object),
         message: `${definition.kind} ${formatKey(object)}: ${describeLostFields(lostFields)}`,
-        hint: `to continue without these fields instead: kubectl patch ${formatTarget(definition, object)} --type=merge -p '{"metadata":{"managedFields":[{}]}}'`,
+        hint: `to continue without these fields instead${first}: kubectl patch ${formatTarget(definition, object)} --type=merge -p '{"metadata":{"managedFields":[{}]}}'`,
       },
     ];
   });
