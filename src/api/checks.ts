@@ -149,7 +149,7 @@ export const checks = {
   },
   FL022: {
     group: "Resources",
-    title: "every object store is reached over TLS",
+    title: "every object store is reached over TLS or on loopback",
     reads: "FencedResources",
   },
   FL023: {

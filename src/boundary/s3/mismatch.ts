@@ -9,7 +9,7 @@ import { findMissing, pinOf } from "./pins.ts";
 const sampleSize = 8;
 
 export const describeMissing = ({ bucket, resource }: HeadAccess, version: number, { key }: ManifestEntry) =>
-  `the object version that version ${version} published as ${bucket.url(key)} is missing: if the bucket was copied or restored, run fenceline s3 repair ${resource}; otherwise publish the files again`;
+  `the object version that version ${version} published as ${bucket.url(key)} is missing: if the bucket was copied or restored, run fenceline s3 repair ${resource}; otherwise publish all files again, without --merge`;
 
 /** Whether the bucket records a publication that the head does not know. It can also be a concurrent one. */
 export const isRolledBack = async (
