@@ -5,8 +5,10 @@ import { confirmDelete, sequenceName } from "../../../src/api/names.ts";
 import { makeKubeClient } from "../../../src/kube/client.ts";
 import { fencedSequenceKind } from "../../../src/kube/kinds.ts";
 import type { PostgresServer } from "../../harness/postgres-servers/server.ts";
+import { bucketEvents } from "./bucket-events.ts";
 import type { MovableDatabase } from "./database.ts";
 import type { Feature } from "./features.ts";
+import { rollbackEvents } from "./rollback-events.ts";
 import type { RecoveryEvent, Scene } from "./scenario.ts";
 import { namespace, namespaceManifest } from "./site.ts";
 
@@ -214,4 +216,6 @@ export const events: readonly RecoveryEvent[] = [
   etcdRestore,
   objectRestore,
   namespaceRecreation,
+  ...bucketEvents,
+  ...rollbackEvents,
 ];
