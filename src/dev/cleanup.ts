@@ -71,10 +71,10 @@ interface RecordedDatabase {
   warned: boolean;
 }
 
-type GuardedTable = ExistingGuard["tables"][number];
+type ExistingTable = ExistingGuard["tables"][number];
 
 /** A migration can rename a table, and a restore gives it another OID. */
-const findTable = (tables: readonly GuardedTable[], table: GuardedTable): GuardedTable | undefined =>
+const findTable = (tables: readonly ExistingTable[], table: ExistingTable): ExistingTable | undefined =>
   tables.find(({ oid }) => oid === table.oid) ?? tables.find((one) => tableText(one) === tableText(table));
 
 /** Prefers a login that can release marks, then one that installs the guard. */

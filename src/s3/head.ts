@@ -46,7 +46,7 @@ export const commitSchema = z.object({
   bytes: count,
   time: z.string().optional(),
 });
-export type Commit = z.infer<typeof commitSchema>;
+export type HeadCommit = z.infer<typeof commitSchema>;
 
 /** Version 0.1.0 drops the optional fields, here and above, whenever it writes the head. Losing one must be safe. */
 const headSchema = z.object({
@@ -79,9 +79,9 @@ export const totalSize = (files: readonly { size: number }[]): number =>
 const maxCommits = 64;
 
 /** The commits that the next one pushes out of the head. */
-export const expiringCommits = (head: HeadObject): Commit[] => head.commits.slice(0, 1 - maxCommits);
+export const expiringCommits = (head: HeadObject): HeadCommit[] => head.commits.slice(0, 1 - maxCommits);
 
-export const appendCommit = (head: HeadObject, commit: Commit, files: ManifestEntry[]): HeadObject => ({
+export const appendCommit = (head: HeadObject, commit: HeadCommit, files: ManifestEntry[]): HeadObject => ({
   ...head,
   commits: [...head.commits, commit].slice(-maxCommits),
   files,

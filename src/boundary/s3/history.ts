@@ -14,7 +14,7 @@
 import { z } from "zod";
 import type { Bucket } from "../../s3/bucket.ts";
 import {
-  type Commit,
+  type HeadCommit,
   commitSchema,
   expiringCommits,
   type HeadObject,
@@ -94,7 +94,7 @@ export const recordCurrent = async (bucket: Bucket, { commits, files }: HeadObje
 };
 
 /** Version 0.1.0 reuses version numbers after a rollback, so the number does not identify a publication. */
-export const isRecordOf = ({ commit }: PublicationRecord, other: Commit | undefined): boolean =>
+export const isRecordOf = ({ commit }: PublicationRecord, other: HeadCommit | undefined): boolean =>
   commit.token === other?.token && commit.upload === other.upload;
 
 export const writeMarker = async (bucket: Bucket, version: number, marker: Marker, signal: AbortSignal) => {
@@ -151,7 +151,7 @@ export const listPublications = async (
   signal: AbortSignal,
 ): Promise<ListedPublication[]> => {
   const current = versionOf(head);
-  const commits: Commit[] = head.commits.slice(-1);
+  const commits: HeadCommit[] = head.commits.slice(-1);
   const { skipped } = await findUnreplaced(bucket, head, signal);
   const kept = await listRecords(bucket, firstKeptVersion(head, keep), signal);
   const recorded = [...new Set([...skipped, ...kept])];
