@@ -2,10 +2,11 @@
 import { hostname } from "node:os";
 import { basename } from "node:path";
 import type { ControllerConfig } from "./api/config.ts";
-import { releaseVersion } from "./api/release.ts";
 import type { KubeSource } from "./kube/config.ts";
 import { systemClock, systemRandom } from "./runtime/clock.ts";
 import { readRevision } from "./runtime/revision.ts";
+
+const readVersion = async (): Promise<string> => (await import("./api/release.ts")).releaseVersion;
 
 /** The agent runs in every worker pod, so it starts without loading the CLI and its libraries. */
 const agent = async (words: readonly string[]): Promise<void> => {
@@ -52,7 +53,7 @@ const resolveApiServer = (
 
 const processMetrics = async () =>
   (await import("./runtime/process-metrics.ts")).makeProcessMetrics(
-    releaseVersion,
+    await readVersion(),
     readRevision(import.meta.url),
   );
 
@@ -84,7 +85,7 @@ export const main = async (): Promise<void> => {
     clock: systemClock,
     random: systemRandom,
     process,
-    version: releaseVersion,
+    version: await readVersion(),
     readRevision: () => readRevision(import.meta.url),
     async controller({ config: file }) {
       serves = true;
