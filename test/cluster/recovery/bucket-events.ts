@@ -29,6 +29,7 @@ const restoreTo = (name: string, chooseTarget: (prefix: string) => string): Reco
   name,
   whyNot: ({ boundary }) => (boundary === "S3" ? undefined : "the resource keeps nothing in a bucket"),
   stopsWorkers: () => true,
+  restoresData: () => true,
   async run({ site: { cluster, replicas, s3Endpoint }, cells, runOldWorkers, sendRequests }) {
     const forEach = (step: (name: string) => Promise<unknown>) =>
       Promise.all(cells.map(({ name }) => step(name)));

@@ -87,12 +87,18 @@ const whyNotIn = {
     boundary === "PostgreSQL" ? undefined : "the resource keeps nothing in this database",
 };
 
+const storedIn: Record<"central" | "guarded", Feature["boundary"][]> = {
+  central: ["PostgreSQL in the central database"],
+  guarded: ["PostgreSQL"],
+};
+
 const databaseEvents = (["central", "guarded"] as const).flatMap((which) =>
   Object.entries(databaseProcedures).map(
     ([procedure, run]): RecoveryEvent => ({
       name: `${which}-${procedure}`,
       whyNot: whyNotIn[which],
       reserve: 1,
+      restoresData: ({ boundary }) => procedure !== "restart" && storedIn[which].includes(boundary),
       run: (scene) => run(scene, scene.site.databases[which]),
     }),
   ),
@@ -106,6 +112,7 @@ const isOnlyInCluster = ({ boundary }: Feature): boolean =>
 const etcdRestore: RecoveryEvent = {
   name: "etcd-restore",
   stopsWorkers: isOnlyInCluster,
+  restoresData: ({ boundary }) => boundary === "Kubernetes",
   async run({ site: { cluster, replicas }, cells, runOldWorkers, sendRequests }) {
     const snapshot = await cluster.etcd.snapshot();
     await runOldWorkers();
@@ -162,6 +169,7 @@ const exportObjects = async ({ site, cells }: Scene): Promise<object[]> => {
 const objectRestore: RecoveryEvent = {
   name: "object-restore",
   stopsWorkers: isOnlyInCluster,
+  restoresData: ({ boundary }) => boundary === "Kubernetes",
   async run(scene) {
     const { site, cells } = scene;
     const items = await exportObjects(scene);

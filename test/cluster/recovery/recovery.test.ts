@@ -59,8 +59,9 @@ test.for(chosen.flatMap((name) => events.filter((event) => event.name === name))
         "stale entries",
         [...entries, ...resumedFrom].filter((entry) => entry.startsWith("stale")),
       ).toEqual([]);
+      const earlier = event.restoresData?.(feature) ? ["first"] : ["first", "old"];
       check("entries", entries).toEqual(
-        expect.arrayContaining(event.losesData?.(feature) ? ["new"] : ["first", "new"]),
+        expect.arrayContaining([...(event.losesData?.(feature) ? [] : earlier), "new"]),
       );
       check("rejections", rejections).toEqual(Array(2).fill(expect.stringMatching(fencingErrors)));
       check("task", task).toEqual(feature.task ? { state: "Succeeded", checkpoint: "new" } : undefined);

@@ -40,6 +40,8 @@ export interface RecoveryEvent {
   stopsWorkers?: (feature: Feature) => boolean;
   /** `spec.tokens.reserve`, if the default would hide the event behind the tokens that are reserved in a Lease. */
   reserve?: number;
+  /** Whether the event restores the boundary's data, which loses the old worker's write. */
+  restoresData?: (feature: Feature) => boolean;
   /** Whether the event deletes the data itself. */
   losesData?: (feature: Feature) => boolean;
   /** Runs before the resources are created. */
