@@ -169,27 +169,31 @@ test.each(isLong ? ["158f451", "dc53770"] : ["158f451"])(
   },
 );
 
-test.runIf(isLong)("a rollback to 388092f loses only the fields of 0.2.0", { timeout: 180_000 }, async () => {
-  const { cluster } = world;
-  await upgradeChart(cluster, await extractChart("388092f", cluster.access.cache));
-  await upgradeChart(cluster, chart, "--reuse-values");
-  const namespace = await cluster.namespace("shop");
-  const keyed = manifest("FencedResource", namespace, "tenants", { keys: {} });
-  const boundary = { type: "S3", s3: { ...bucket, keepPublications: 9 } };
-  const objects = [keyed, manifest("FencedResource", namespace, "bucket", { boundary })];
-  await submit(cluster, "apply", ...objects);
-  await rollBackChart(cluster);
-  await rewrite(...objects);
-  await upgradeChart(cluster);
-  await expectReady(`${namespace}/tenants`, "Ready");
-  expect(await readSpecs(cluster, keyed)).toMatchObject([{ keys: {} }]);
-  await expectReady(`${namespace}/bucket`, "FieldsLost");
-  expect(await checkFields(cluster, namespace)).toMatchObject([
-    { message: expect.stringContaining("removed spec.boundary.s3.keepPublications:") },
-  ]);
-  await submit(cluster, "apply", ...objects);
-  expect(await checkFields(cluster, namespace)).toEqual([]);
-});
+test.each(isLong ? ["388092f"] : [])(
+  "a rollback to %s loses only the fields of 0.2.0",
+  { timeout: 180_000 },
+  async (release) => {
+    const { cluster } = world;
+    await upgradeChart(cluster, await extractChart(release, cluster.access.cache));
+    await upgradeChart(cluster, chart, "--reuse-values");
+    const namespace = await cluster.namespace("shop");
+    const keyed = manifest("FencedResource", namespace, "tenants", { keys: {} });
+    const boundary = { type: "S3", s3: { ...bucket, keepPublications: 9 } };
+    const objects = [keyed, manifest("FencedResource", namespace, "bucket", { boundary })];
+    await submit(cluster, "apply", ...objects);
+    await rollBackChart(cluster);
+    await rewrite(...objects);
+    await upgradeChart(cluster);
+    await expectReady(`${namespace}/tenants`, "Ready");
+    expect(await readSpecs(cluster, keyed)).toMatchObject([{ keys: {} }]);
+    await expectReady(`${namespace}/bucket`, "FieldsLost");
+    expect(await checkFields(cluster, namespace)).toMatchObject([
+      { message: expect.stringContaining("removed spec.boundary.s3.keepPublications:") },
+    ]);
+    await submit(cluster, "apply", ...objects);
+    expect(await checkFields(cluster, namespace)).toEqual([]);
+  },
+);
 
 interface Schema {
   properties?: Record<string, Schema>;
