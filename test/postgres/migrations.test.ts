@@ -205,13 +205,14 @@ describe.for(servers)("PostgreSQL $major", ({ server }) => {
   test.for([
     ["dc53770", 1],
     ["158f451", 3],
+    ["388092f", 5],
   ] as const)("the DDL guard of release %s is recognized and upgraded", async ([release, version]) => {
     await using db = await fencedDatabase(server, migrations.slice(0, version));
     await db.admin.query(read(`../released/ddl-guard-${release}.sql`));
     const { resource, table } = await db.guarded(42);
     const kinds = async () =>
       (await findBypasses(db.open(), resource)).map(({ kind }) => kind).filter((kind) => kind !== "storage");
-    expect(await kinds()).toEqual(["version"]);
+    expect(await kinds()).toEqual(version < migrations.length ? ["version"] : []);
     await migrate(db.open("postgres"));
     expect(await kinds()).toEqual([]);
     await expect(db.admin.query(`drop table ${table}`)).rejects.toThrow(
