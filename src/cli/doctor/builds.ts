@@ -21,6 +21,7 @@ const chartName = "the chart";
 
 const containerStatus = z.object({
   name: z.string(),
+  ready: z.boolean().optional(),
   state: z
     .object({
       waiting: z.object({ reason: z.string().optional() }).optional(),
@@ -60,7 +61,7 @@ const readReplica = async (
   { metadata, spec, status }: z.infer<typeof replicaSchema>,
 ): Promise<Replica[]> => {
   const container = spec.containers.find(({ name }) => name === "controller" || name === "gateway");
-  const state = status.containerStatuses.find(({ name }) => name === container?.name)?.state;
+  const { state, ready } = status.containerStatuses.find(({ name }) => name === container?.name) ?? {};
   if (container === undefined || state === undefined || metadata.deletionTimestamp !== undefined) return [];
   const replica = { name: metadata.name, image: container.image };
   if (state.running === undefined) return [{ ...replica, waiting: state.waiting?.reason }];
@@ -72,7 +73,8 @@ const readReplica = async (
     return [{ ...replica, build: parseBuild(response.body) }];
   } catch (failure) {
     if (!(failure instanceof KubeError)) throw failure;
-    return [{ ...replica, failure: failure.message }];
+    // During a rollout, a new container runs before it listens.
+    return [ready === false ? replica : { ...replica, failure: failure.message }];
   }
 };
 

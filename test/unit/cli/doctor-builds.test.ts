@@ -15,7 +15,12 @@ const image = `${imageRepository}:${releaseVersion}`;
 const build = { version: releaseVersion, readRevision: () => revision };
 const currentMetrics = await makeProcessMetrics(releaseVersion, revision).metrics();
 
-const addReplica = async (name: string, metrics: string | undefined, state: object = { running: {} }) => {
+const addReplica = async (
+  name: string,
+  metrics: string | undefined,
+  state: object = { running: {} },
+  ready = true,
+) => {
   const [app, container] = name.startsWith("gateway")
     ? ["fenceline-gateway", "gateway"]
     : ["fenceline", "controller"];
@@ -24,7 +29,7 @@ const addReplica = async (name: string, metrics: string | undefined, state: obje
     kind: "Pod",
     metadata: { name, namespace: "fenceline-system", labels: { "app.kubernetes.io/name": app } },
     spec: { containers: [{ name: container, image }] },
-    status: { containerStatuses: [{ name: container, state }] },
+    status: { containerStatuses: [{ name: container, state, ready }] },
   });
   installation.api.fault(
     { when: ({ request }) => decodeURIComponent(request.path).endsWith(`/${name}:9464/proxy/metrics`) },
@@ -98,4 +103,10 @@ it("explains why a pod with the default image does not start", async () => {
 it("does not pass if a replica's build cannot be read", async () => {
   await addReplica("controller-1", undefined);
   expect(await check()).toMatchObject({ result: "unknown", reason: expect.stringContaining("controller-1") });
+});
+
+it("ignores a replica that is still starting during a rollout", async () => {
+  await addReplica("controller-1", currentMetrics);
+  await addReplica("controller-2", undefined, { running: {} }, false);
+  expect(await check()).toMatchObject({ result: "ok" });
 });
