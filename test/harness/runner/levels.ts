@@ -42,8 +42,8 @@ export const levels: readonly Level[] = [
   { name: "contract", isFast: true, vitest: { isolate: false } },
   {
     name: "process",
-    // npm clones the repository and installs its development dependencies. The tarball test covers the same build.
-    longRunOnly: ["test/process/package/git-url.test.ts"],
+    // The runner's own test, and an installation from a git URL. The tarball test covers the same build.
+    longRunOnly: ["test/process/harness/runner.test.ts", "test/process/package/git-url.test.ts"],
     startFirst: [
       "test/process/package/package.test.ts",
       "test/process/package/git-url.test.ts",
@@ -80,12 +80,19 @@ export const levels: readonly Level[] = [
     name: "postgres",
     needs: "postgres",
     packages: [databaseLibraries, applications],
-    // Installers, restores and upgrades on every major version, migration tools, and a released program.
+    // Installers, restores and upgrades on every major version, migration tools, a released program, variants of
+    // `dev --postgres`, a managed service's restrictions, gateway crashes and keys that a transaction blocks.
     longRunOnly: [
+      "test/postgres/dev-databases.test.ts",
+      "test/postgres/dev-manifests.test.ts",
+      "test/postgres/dev-roles.test.ts",
+      "test/postgres/gateway/process.test.ts",
+      "test/postgres/keys/blocked.test.ts",
       "test/postgres/majors.test.ts",
-      "test/postgres/upgrade-majors.test.ts",
+      "test/postgres/managed.test.ts",
       "test/postgres/migration-tools.test.ts",
       "test/postgres/sessions/rollback.test.ts",
+      "test/postgres/upgrade-majors.test.ts",
     ],
     startFirst: [
       "test/postgres/majors.test.ts",
@@ -134,15 +141,18 @@ export const levels: readonly Level[] = [
     needs: "cluster",
     usesBundle: true,
     packages: [applications],
-    // Harness and benchmark self-tests, the full alert suite (every run tests one alert), policies that rarely change,
-    // and faults and request counts that simulation and unit tests also cover.
+    // Harness and benchmark self-tests, monitoring, policies and schemas that rarely change, tests that wait for a
+    // periodic check or a certificate, and faults and request counts that simulation and unit tests also cover.
     longRunOnly: [
+      "test/cluster/active-label/rollback.test.ts",
       "test/cluster/alerts.test.ts",
       "test/cluster/bench/clientgo.test.ts",
-      "test/cluster/active-label/rollback.test.ts",
+      "test/cluster/cli/kubeconfig.test.ts",
+      "test/cluster/controller/namespaces.test.ts",
       "test/cluster/coordinator/counts.test.ts",
       "test/cluster/coordinator/faults.test.ts",
       "test/cluster/coordinator/keys-upgrade.test.ts",
+      "test/cluster/crds/fenced-sequence.test.ts",
       "test/cluster/gitops/recovery.test.ts",
       "test/cluster/harness/crash.test.ts",
       "test/cluster/harness/lab.test.ts",
@@ -151,18 +161,23 @@ export const levels: readonly Level[] = [
       "test/cluster/histories/restore.test.ts",
       "test/cluster/histories/rolling.test.ts",
       "test/cluster/kube/control-plane.test.ts",
+      "test/cluster/kube/leader-outage.test.ts",
       "test/cluster/kube/reconnects.test.ts",
       "test/cluster/kube/watch-faults.test.ts",
-      "test/cluster/kube/leader-outage.test.ts",
+      "test/cluster/monitoring.test.ts",
       "test/cluster/objects/impersonation.test.ts",
+      "test/cluster/objects/takeover.test.ts",
+      "test/cluster/policies/leases.test.ts",
       "test/cluster/policies/pods.test.ts",
       "test/cluster/policies/sequences.test.ts",
       "test/cluster/postgres/faults.test.ts",
       "test/cluster/postgres/outages.test.ts",
+      "test/cluster/postgres/periodic-check.test.ts",
       "test/cluster/postgres/store-change.test.ts",
+      "test/cluster/upgrade/heartbeats.test.ts",
       "test/cluster/upgrade/image-repository.test.ts",
       "test/cluster/upgrade/on-demand.test.ts",
-      "test/cluster/upgrade/heartbeats.test.ts",
+      "test/cluster/webhook/rotation.test.ts",
     ],
     startFirst: [
       "test/cluster/recovery/recovery.test.ts",
@@ -191,23 +206,24 @@ export const levels: readonly Level[] = [
     name: "e2e",
     needs: "e2e",
     packages: [applications],
-    // Installation lifecycles, node loss and kubelet restarts take minutes, and the holder tests already exercise the
-    // sandbox's fault injection. Lower levels test the gateway, S3 and the CLI on the same real servers.
+    // Installation lifecycles, failovers, node loss and kubelet restarts take minutes, and the holder tests already
+    // exercise the sandbox's fault injection. Lower levels test the gateway, S3 and the CLI on the same real servers.
     longRunOnly: [
       "test/e2e/boundaries/gateway.test.ts",
       "test/e2e/boundaries/s3.test.ts",
       "test/e2e/cli/command-line.test.ts",
-      "test/e2e/sandbox/faults.test.ts",
       "test/e2e/installation/chart-platforms.test.ts",
+      "test/e2e/installation/helm-lifecycle.test.ts",
       "test/e2e/installation/installation.test.ts",
+      "test/e2e/installation/release.test.ts",
+      "test/e2e/installation/upgrade.test.ts",
       "test/e2e/pods/active-standby-faults.test.ts",
+      "test/e2e/pods/active-standby.test.ts",
+      "test/e2e/pods/matrix.test.ts",
       "test/e2e/pods/nodes.test.ts",
       "test/e2e/pods/outage.test.ts",
       "test/e2e/pods/restarts.test.ts",
-      "test/e2e/pods/matrix.test.ts",
-      "test/e2e/installation/helm-lifecycle.test.ts",
-      "test/e2e/installation/release.test.ts",
-      "test/e2e/installation/upgrade.test.ts",
+      "test/e2e/sandbox/faults.test.ts",
     ],
     // The files that call `sharedNodes({ concurrent: true })`. They must be adjacent to overlap.
     startFirst: [
