@@ -9,7 +9,7 @@ import type { Statement } from "./sql.ts";
 import type { DatabaseAddress } from "./url.ts";
 
 export interface RunOptions {
-  /** Timeout for the whole operation. On expiry the connection is discarded. */
+  /** Limits the wait for a free connection, and then the operation, whose connection is discarded on expiry. */
   withinMs?: number;
   /** `lock_timeout` of the transaction. */
   lockMs?: number;
@@ -32,7 +32,7 @@ export interface Database {
   query(text: string, values: unknown[]): Promise<{ rows: Record<string, unknown>[] }>;
   /** Runs statements that manage their own transactions, then discards the connection. @throws DatabaseError */
   session<T>(use: (session: Session) => Promise<T>, options?: RunOptions): Promise<T>;
-  /** Increases whenever a failure retires the pooled connections. */
+  /** Increases with every timeout, and every failure that retires the pooled connections. */
   generation(): number;
   end(): Promise<void>;
 }
@@ -106,6 +106,7 @@ export const openDatabase = (
   // both the handshake and the disconnect.
   pool.on("connect", (client) => client.on("error", ignore));
   const ordinary = makeLimiter(connections - 1);
+  let queueTimeouts = 0;
 
   // One faulty connection retires all: finding the others by their own timeouts would multiply the recovery time.
   let generation = 0;
@@ -128,12 +129,13 @@ export const openDatabase = (
     signal?.throwIfAborted();
     const deadline = new AbortController();
     // Create the error lazily, because capturing its stack costs more than the rest of this function.
-    const cancel = clock.timer(withinMs, () =>
+    const expire = () =>
       deadline.abort(
         new DatabaseError(sent ? "unknown" : "unreachable", `${where}: no response within ${withinMs} ms`),
-      ),
-    );
+      );
+    let cancel = clock.timer(withinMs, expire);
     const ended = signal === undefined ? deadline.signal : AbortSignal.any([deadline.signal, signal]);
+    let connecting: Promise<PoolClient> | undefined;
     let client: PoolClient | undefined;
     let releaseSlot: () => void = ignore;
     let sent = false;
@@ -143,13 +145,14 @@ export const openDatabase = (
     const abort = () => giveUp.reject(ended.reason);
     ended.addEventListener("abort", abort, { once: true });
     try {
-      if (!urgent) releaseSlot = await ordinary.take(ended);
-      const connecting = connect();
-      // Close a connection that opens after the timeout.
-      connecting.then(
-        (arrived) => ended.aborted && client === undefined && arrived.release(true),
-        () => undefined,
-      );
+      if (!urgent) {
+        releaseSlot = await ordinary.take(ended);
+        // Time in the queue is no fault of a connection. If it counted, a backlog would replace a connection for
+        // every statement, and the cost of the new ones would sustain the backlog.
+        cancel();
+        cancel = clock.timer(withinMs, expire);
+      }
+      connecting = connect();
       client = await Promise.race([connecting, giveUp.promise]);
       sent = true;
       const result = await Promise.race([use(client), giveUp.promise]);
@@ -158,14 +161,17 @@ export const openDatabase = (
     } catch (error) {
       if (signal?.aborted && error === signal.reason) throw error;
       const known = databaseError(error, where, sent, address.password);
-      if (isConnectionFault(known)) generation += 1;
+      if (connecting === undefined) queueTimeouts += 1;
+      else if (isConnectionFault(known)) generation += 1;
       // The connection is reusable if the server responded and the transaction has ended.
       isReusable = keep && !isConnectionFault(known);
       throw known;
     } finally {
       cancel();
       ended.removeEventListener("abort", abort);
-      client?.release(!isReusable);
+      if (client !== undefined) client.release(!isReusable);
+      // Close a connection that opens after the timeout.
+      else connecting?.then((late) => late.release(true), ignore);
       releaseSlot();
     }
   };
@@ -204,7 +210,7 @@ export const openDatabase = (
       within((client) => client.query<Record<string, unknown>>(text, values), {}, true),
     session: (use, options = {}) =>
       within((client) => use(async (text) => collectRows(await client.query(text))), options, false),
-    generation: () => generation,
+    generation: () => generation + queueTimeouts,
     end: () => pool.end(),
   };
 };
