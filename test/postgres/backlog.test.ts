@@ -87,11 +87,11 @@ test("a statement is not sent on a connection that opens after its timeout", asy
   await clock.advance(900);
   const hole = proxy.halfOpen();
   proxy.cut();
-  await expect.poll(proxy.accepted, poll).toBe(2);
+  await expect.poll(() => proxy.accepted(), poll).toBe(2);
   await clock.advance(1000);
   expect(await late).toMatchObject({ kind: "unreachable" });
   hole[Symbol.dispose]();
   await finishFirst();
-  await expect.poll(proxy.connections, poll).toBe(0);
+  await expect.poll(() => proxy.connections(), poll).toBe(0);
   expect(await run("select to_regclass('never_created') as found")).toEqual([{ found: null }]);
 });
