@@ -1,5 +1,14 @@
 import { type SpawnOptions, spawn } from "node:child_process";
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { Command, CommanderError, InvalidArgumentError } from "commander";
@@ -31,6 +40,12 @@ const id = `cli-${checkoutId}`;
 const tag = releaseVersion;
 const folder = () => path.join(labsDirectory(), id);
 const upFile = () => path.join(folder(), "up.json");
+
+/** `up` reads the file as soon as it exists, so it must appear complete. */
+const writeUp = (file: string, state: Up): void => {
+  writeFileSync(`${file}.new`, JSON.stringify(state));
+  renameSync(`${file}.new`, file);
+};
 
 const readUp = (): Up => {
   if (!livingOwner(folder()) || !existsSync(upFile()))
@@ -153,7 +168,7 @@ const release = async (): Promise<void> => {
 const serve = async ({ nodes }: { nodes: number }): Promise<void> => {
   if (nodes === 0) {
     const lab = await startApi({ id });
-    writeFileSync(upFile(), JSON.stringify({ nodes, lab: lab.state } satisfies Up));
+    writeUp(upFile(), { nodes, lab: lab.state });
     await new Promise(() => setInterval(() => undefined, 60_000));
   }
   await using sandbox = await startSandbox([...self, "inside", "--nodes", String(nodes)], { id });
@@ -166,7 +181,7 @@ const serveInside = async ({ nodes }: { nodes: number }): Promise<void> => {
   if (!sandbox) throw new ClusterError("this command must run inside the sandbox");
   const lab = await startNodes({ nodes });
   await loadImage(lab, tag);
-  writeFileSync(path.join(sandbox, "up.json"), JSON.stringify({ nodes, lab: lab.state } satisfies Up));
+  writeUp(path.join(sandbox, "up.json"), { nodes, lab: lab.state });
   await new Promise(() => setInterval(() => undefined, 60_000));
 };
 
