@@ -39,6 +39,7 @@ const crashDatabase = async (
   database: MovableDatabase,
   restore: () => Promise<void>,
 ): Promise<void> => {
+  await site.replicas.findLeader();
   await runOldWorkers();
   await database.server.stop("immediate");
   await sendRequests();

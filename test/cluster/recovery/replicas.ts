@@ -76,10 +76,15 @@ const startGateway = async ({ cluster, central, upstream, bearer }: ReplicaSetti
   };
 };
 
+interface ControllerReplica {
+  controller: Controller;
+  caller: Caller;
+}
+
 export class Replicas implements AsyncDisposable {
   readonly #settings: ReplicaSettings;
   readonly #processes: Pick<Controller, "replica" | "log" | "kill">[] = [];
-  #running: { leader: Controller; coordinator: Caller; gateway: GatewayCaller } | undefined;
+  #running: { leader: ControllerReplica; standby: ControllerReplica; gateway: GatewayCaller } | undefined;
 
   constructor(settings: ReplicaSettings) {
     this.#settings = settings;
@@ -96,7 +101,7 @@ export class Replicas implements AsyncDisposable {
 
   /** The controller that is not the leader, so that grants race with the leader's repairs. */
   get coordinator(): Caller {
-    return this.#current.coordinator;
+    return this.#current.standby.caller;
   }
 
   get gateway(): GatewayCaller {
@@ -122,13 +127,24 @@ export class Replicas implements AsyncDisposable {
       startController(cluster, { replica: "b", config, program }).then(track),
       startGateway(this.#settings, program).then(track),
     ]);
+    const withCaller = (controller: Controller) => ({
+      controller,
+      caller: makeCaller({ ...controller, bearer }),
+    });
+    this.#running = { leader: withCaller(a), standby: withCaller(b), gateway: gateway.caller };
+    await this.findLeader();
+  }
+
+  /** Reads which replica leads. An outage of the control plane can change that. */
+  async findLeader(): Promise<void> {
+    const { cluster } = this.#settings;
     const lease = `/apis/coordination.k8s.io/v1/namespaces/${systemNamespace}/leases/${leaderLease}`;
     const elected = await until("a leader", 60_000, async () => {
       const text = await cluster.get(lease).catch(() => "");
       return /"holderIdentity":"(a|b)\//.exec(text)?.[1];
     });
-    const [leader, standby] = elected === "a" ? [a, b] : [b, a];
-    this.#running = { leader, coordinator: makeCaller({ ...standby, bearer }), gateway: gateway.caller };
+    const { leader, standby, gateway } = this.#current;
+    if (elected === standby.controller.replica) this.#running = { leader: standby, standby: leader, gateway };
   }
 
   /** Kills every process, and saves its log with those of the cluster. */
@@ -136,7 +152,11 @@ export class Replicas implements AsyncDisposable {
     const running = this.#running;
     this.#running = undefined;
     await Promise.all(this.#processes.map((process) => process.kill()));
-    await Promise.all([running?.coordinator.close(), running?.gateway.close()]);
+    await Promise.all([
+      running?.leader.caller.close(),
+      running?.standby.caller.close(),
+      running?.gateway.close(),
+    ]);
     for (const { replica, log } of this.#processes.splice(0))
       await writeFile(
         path.join(this.#settings.cluster.folder, `logs/${replica}.log`),
@@ -149,7 +169,7 @@ export class Replicas implements AsyncDisposable {
 
   /** Runs `run` while the leader can repair nothing. */
   async withLeaderPaused(run: () => Promise<void>): Promise<void> {
-    const { child } = this.#current.leader;
+    const { child } = this.#current.leader.controller;
     child.kill("SIGSTOP");
     try {
       await run();
