@@ -37,7 +37,7 @@ jobs:
         id: tools
         with:
           environment-name: release
-          create-args: buildah=1.43.0 skopeo=1.22.0 kubernetes-helm=4.2.0 cosign=3.0.4
+          create-args: buildah=1.43.0 netavark=1.17.2 skopeo=1.22.0 kubernetes-helm=4.2.0 cosign=3.0.4
           init-shell: none
       - run: echo "$TOOLS/bin" >> "$GITHUB_PATH"
         env:
@@ -54,8 +54,11 @@ jobs:
       - name: Build and push
         id: build
         shell: bash
+        env:
+          TOOLS: ${{ steps.tools.outputs.environment-path }}
         run: |
-          sudo env "PATH=$PATH" "DOCKER_CONFIG=$HOME/.docker" BUILDAH_ISOLATION=chroot npm run release -- "$REGISTRY" |
+          sudo env "PATH=$PATH" "DOCKER_CONFIG=$HOME/.docker" BUILDAH_ISOLATION=chroot \
+            "CONTAINERS_HELPER_BINARY_DIR=$TOOLS/lib/podman" npm run release -- "$REGISTRY" |
             tee "$RUNNER_TEMP/release.log"
           version="${GITHUB_REF_NAME#v}"
           echo "files=release/$version" >> "$GITHUB_OUTPUT"

@@ -20,6 +20,8 @@ export const installReleaseTools = async () => ({
   registry: await buildProgram("registry", import.meta.dirname),
   helm: (await buildTools()).helm,
   buildah: await installFromConda("buildah", "1.43.0", "buildah"),
+  /** buildah starts no container without it, even one that has no network. Its package does not depend on it. */
+  netavark: await installFromConda("netavark", "1.17.2", "../lib/podman/netavark"),
   skopeo: await installFromConda("skopeo", "1.22.0", "skopeo"),
   /** Node for the architecture that this machine does not have. */
   foreign:

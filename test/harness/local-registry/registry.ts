@@ -42,11 +42,12 @@ export const startRegistry = async (directory: string): Promise<Disposable> => {
 
 /** The environment of a maintainer whose tools keep their state in `directory` and get base images from the registry. */
 export const releaseEnvironment = async (directory: string): Promise<NodeJS.ProcessEnv> => {
-  const { helm, buildah, skopeo } = await installReleaseTools();
+  const { helm, buildah, netavark, skopeo } = await installReleaseTools();
   const programs = [process.execPath, helm, buildah, skopeo].map((file) => path.dirname(file));
   return childEnvironment({
     PATH: [...programs, process.env["PATH"]].join(":"),
     CONTAINERS_CONF: path.join(directory, "containers.conf"),
+    CONTAINERS_HELPER_BINARY_DIR: path.dirname(netavark),
     CONTAINERS_REGISTRIES_CONF: path.join(directory, registriesFile),
     CONTAINERS_STORAGE_CONF: path.join(directory, "storage.conf"),
     BUILDAH_ISOLATION: "chroot",
