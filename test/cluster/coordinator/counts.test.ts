@@ -38,6 +38,8 @@ const record = (namespace: string): string[] => {
 /** Status updates and events are asynchronous and counted separately. */
 const backgroundWrites = /fencedresources\/status$|events$/;
 const protocol = (calls: readonly string[]) => calls.filter((call) => !backgroundWrites.test(call));
+/** Authentication and authorization reviews are repeated once a minute, during whichever request comes next. */
+const isReview = (call: string) => call.endsWith("reviews");
 const tally = (calls: readonly string[]): Record<string, number> => {
   const counts: Record<string, number> = {};
   for (const call of calls) counts[call] = (counts[call] ?? 0) + 1;
@@ -119,10 +121,11 @@ describe("API server requests per operation", () => {
     let last = 0n;
     let costliest = 0;
     for (let round = 0; round < acquires; round += 1) {
-      const before = protocol(calls).length;
+      const before = calls.length;
       const granted = await caller.acquire(resource);
       expect(granted.status).toBe(200);
-      costliest = Math.max(costliest, protocol(calls).length - before);
+      const requests = protocol(calls.slice(before)).filter((call) => !isReview(call));
+      costliest = Math.max(costliest, requests.length);
       expect(BigInt(String(granted.body["token"]))).toBeGreaterThan(last);
       last = BigInt(String(granted.body["token"]));
       await caller.release(resource, heldBy(granted));
@@ -135,8 +138,9 @@ describe("API server requests per operation", () => {
     } = tally(protocol(calls));
     expect(leases).toBe(2 * acquires);
     expect(sequences).toBeLessThanOrEqual(Math.ceil(acquires / 64) + 1);
-    // Authentication and authorization reviews are repeated once a minute.
-    expect(Object.keys(others).filter((what) => !what.endsWith("reviews"))).toEqual([]);
+    expect(Object.keys(others).filter((call) => !isReview(call))).toEqual([]);
+    // Two reviews for each minute of the test's timeout, and for one that had already begun.
+    expect(calls.filter(isReview).length).toBeLessThanOrEqual(12);
   }, 300_000);
 
   it("grants one of 40 contenders on two replicas, with at most one request per loser", async () => {
