@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startApi } from "../../harness/local-cluster/api.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { collectOnFailure } from "../../harness/local-cluster/shared.ts";
-import { type Caller, heldBy } from "../../support/fenceline/caller.ts";
+import { type Caller, heldBy, pathOf } from "../../support/fenceline/caller.ts";
 import { type Controller, install } from "../../support/fenceline/install.ts";
 import type { Call } from "../../harness/fault-proxy/call.ts";
 import type { HttpProxy } from "../../harness/fault-proxy/http.ts";
@@ -38,8 +38,6 @@ const record = (namespace: string): string[] => {
 /** Status updates and events are asynchronous and counted separately. */
 const backgroundWrites = /fencedresources\/status$|events$/;
 const protocol = (calls: readonly string[]) => calls.filter((call) => !backgroundWrites.test(call));
-/** Authentication and authorization reviews are repeated once a minute, during whichever request comes next. */
-const isReview = (call: string) => call.endsWith("reviews");
 const tally = (calls: readonly string[]): Record<string, number> => {
   const counts: Record<string, number> = {};
   for (const call of calls) counts[call] = (counts[call] ?? 0) + 1;
@@ -100,6 +98,16 @@ const firstCaller = (): Caller => {
   return caller;
 };
 
+/** A caller whose reviews the first replica has just cached. An invalid request is reviewed and then goes no further. */
+const newlyReviewed = async (resource: string, sa: string): Promise<Caller> => {
+  const [replica] = replicas;
+  if (replica === undefined) throw new Error("no replica");
+  const caller = await callerFor(cluster, replica, resource, sa);
+  callers.push(caller);
+  expect(await caller.post(`${pathOf(resource)}/renew`, {})).toMatchObject({ status: 400 });
+  return caller;
+};
+
 describe("API server requests per operation", () => {
   it("acquire, renew and release each need exactly one Lease write", async () => {
     const resource = await warm();
@@ -115,17 +123,18 @@ describe("API server requests per operation", () => {
 
   it("1,000 acquires cost 1 + 1/reserve writes each, at most 2 requests, and tokens only grow", async () => {
     const resource = await warm();
-    const caller = firstCaller();
+    let caller = firstCaller();
     const calls = await quietRecord(resource);
     const acquires = 1_000;
     let last = 0n;
     let costliest = 0;
     for (let round = 0; round < acquires; round += 1) {
-      const before = calls.length;
+      // Cached reviews expire after a minute, which the whole loop can outlast.
+      if (round % 100 === 0) caller = await newlyReviewed(resource, `worker-${round}`);
+      const before = protocol(calls).length;
       const granted = await caller.acquire(resource);
       expect(granted.status).toBe(200);
-      const requests = protocol(calls.slice(before)).filter((call) => !isReview(call));
-      costliest = Math.max(costliest, requests.length);
+      costliest = Math.max(costliest, protocol(calls).length - before);
       expect(BigInt(String(granted.body["token"]))).toBeGreaterThan(last);
       last = BigInt(String(granted.body["token"]));
       await caller.release(resource, heldBy(granted));
@@ -138,9 +147,8 @@ describe("API server requests per operation", () => {
     } = tally(protocol(calls));
     expect(leases).toBe(2 * acquires);
     expect(sequences).toBeLessThanOrEqual(Math.ceil(acquires / 64) + 1);
-    expect(Object.keys(others).filter((call) => !isReview(call))).toEqual([]);
-    // Two reviews for each minute of the test's timeout, and for one that had already begun.
-    expect(calls.filter(isReview).length).toBeLessThanOrEqual(12);
+    // Authentication and authorization reviews are repeated once a minute.
+    expect(Object.keys(others).filter((what) => !what.endsWith("reviews"))).toEqual([]);
   }, 300_000);
 
   it("grants one of 40 contenders on two replicas, with at most one request per loser", async () => {
