@@ -44,6 +44,8 @@ interface AdvanceOptions {
 const quickLockTimeoutMs = 20;
 /** The server is considered unreachable after this long without a response. */
 const responseTimeoutMs = 3_000;
+/** Below the client's timeout: a backend keeps waiting for a lock after its client has disconnected. */
+const reopenLockTimeoutMs = 5_000;
 const graceMs = 1000;
 const evictIntervalMs = 100;
 
@@ -155,7 +157,7 @@ export const runReopen = async (
   signal?: AbortSignal,
 ): Promise<Advance> => {
   try {
-    const [row] = await database.run(statement, { signal });
+    const [row] = await database.run(statement, { lockMs: reopenLockTimeoutMs, signal });
     if (row?.opened === true) return { outcome: "ok" };
     return { outcome: "unknown", message: "the boundary is already open or has a new closing id" };
   } catch (error) {

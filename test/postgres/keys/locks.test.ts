@@ -42,6 +42,20 @@ test("reopening fences a former single lock without deadlocking with its writer"
   expect(await stateOf(writer.query(enter, [resource]))).toBe("FNC01");
 });
 
+test("a reopening that a writer blocks leaves no waiting session, and succeeds after that writer", async () => {
+  const { keys, resource } = await keyedTable(db, issuer);
+  await db.admin.query("select fenceline.advance($1, 5, 'pod:a/1', $2)", [resource, issuerName]);
+  await db.admin.query("update fenceline.key_floor set home = null where resource = $1", [resource]);
+  const writer = await begin(`select fenceline.enter('${resource}', 5)`);
+  const reopen = () => keys.reopen(token(20), [], "unissued", undefined, true);
+  const blocked = await reopen();
+  const waiting = await db.admin.query("select from pg_locks where not granted");
+  await writer.query("commit");
+  expect(waiting.rowCount).toBe(0);
+  expect(blocked).toEqual({ outcome: "unknown", message: expect.stringContaining("55P03") });
+  expect(await reopen()).toEqual({ outcome: "ok" });
+});
+
 test("a grant evicts the paused holder of its key, and not the holder of a key with the same hash", async () => {
   const { under, grant, evicted, table } = await keyedTable(db, issuer, "create table @ (id text)");
   const [a, b] = ["shop/tenant-124489", "shop/tenant-147759"];
