@@ -22,14 +22,16 @@ const grantTolerance = (coordinator: ScriptedCoordinator, outageToleranceMs = 60
   coordinator.on["renew"] = () => ok(timing);
 };
 
+const readHolding = async (run: AgentProcess) => JSON.parse((await run.file("orders/holding.json")) ?? "");
+
 /** Stops answering renewals, and waits until the deadline has passed. */
 const passDeadline = async (coordinator: ScriptedCoordinator, run: AgentProcess): Promise<void> => {
   await run.in("held");
   coordinator.on["renew"] = () => "never";
   await vi.waitUntil(async () => (await run.get(here)).body["safeForMs"] === 0, polling);
+  // The API rounds down, so it reports 0 just before the deadline, at which the agent rewrites the file.
+  await vi.waitUntil(async () => (await readHolding(run)).safeForMs === 0, polling);
 };
-
-const readHolding = async (run: AgentProcess) => JSON.parse((await run.file("orders/holding.json")) ?? "");
 
 describe.concurrent("past the deadline", { timeout: 60_000 }, () => {
   it("keeps the application running across its own restart, and keeps the token", async ({
