@@ -250,7 +250,8 @@ test.concurrent("doctor and Kubernetes explain workloads whose pods are rejected
     "ReplicaFailure",
   );
 
-  await kubectl("delete", "cronjob/plain", "job/plain");
+  // The CronJob owns the Job, so in the other order the garbage collector can delete the Job first.
+  await kubectl("delete", "job/plain", "cronjob/plain");
   await kubectl("scale", "deployment/plain", "--replicas=0");
   await expect.poll(findings, { ...slowly, interval: 2000 }).toEqual([]);
 });
