@@ -62,6 +62,27 @@ export const startDatabase = async (lab: Lab) => {
       return next;
     },
 
+    /** Dumps the database, and returns a function that loads the dump over it. */
+    async dumpInPlace(): Promise<() => Promise<unknown>> {
+      const file = path.join(lab.folder, `${name}.dump`);
+      await runClient("pg_dump", server, ["--format=custom", `--file=${file}`]);
+      return () => runClient("pg_restore", server, ["--clean", "--if-exists", "--single-transaction", file]);
+    },
+
+    /** Runs `run` while `roles` have no session and cannot log in. */
+    async withLoginsBlocked(roles: readonly string[], run: () => Promise<void>): Promise<void> {
+      const alterRoles = (option: string) =>
+        server.admin((client) => client.query(roles.map((role) => `alter role ${role} ${option}`).join(";")));
+      await alterRoles("nologin");
+      await server.admin((client) =>
+        client.query("select pg_terminate_backend(pid) from pg_stat_activity where usename = any($1)", [
+          roles,
+        ]),
+      );
+      await run();
+      await alterRoles("login");
+    },
+
     /** Runs `fenceline guard install` as the superuser. */
     async installGuard() {
       const urlFile = path.join(lab.folder, `${name}.url`);

@@ -79,6 +79,19 @@ const databaseProcedures: Record<string, (scene: Scene, database: MovableDatabas
     await crashDatabase(scene, database, () => database.replaceWith(loaded));
     expect(await database.installGuard()).toMatchObject({ code: 0 });
   },
+
+  /** The database keeps its identity, so nothing reveals the restore until the restart. */
+  async "in-place"({ runOldWorkers, sendRequests }, database) {
+    const load = await database.dumpInPlace();
+    await runOldWorkers();
+    await database.withLoginsBlocked(["worker", "issuer"], async () => {
+      await load();
+      await sendRequests();
+      await database.server.stop();
+      await database.server.start();
+    });
+    await sendRequests();
+  },
 };
 
 const whyNotIn = {
