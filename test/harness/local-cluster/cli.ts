@@ -23,6 +23,7 @@ import { Cluster } from "./cluster.ts";
 import { ClusterError, checkoutId, childEnvironment, labsDirectory } from "./config.ts";
 import { livingOwner, removeLeftovers } from "./lab-directory.ts";
 import type { LabState } from "./lab.ts";
+import { sandboxAddress } from "./node.ts";
 import { startNodes } from "./nodes.ts";
 import { type ProcessId, ended, signal, until } from "./process.ts";
 import { describeMissing, missing } from "./requirements.ts";
@@ -202,7 +203,8 @@ Examples:
 Nodes have the images busybox:1, localhost/pause:1 and ${repository}:${tag}, built from this checkout:
 there is no access to a public registry. In the shell, install Fenceline with
   helm install fenceline charts/fenceline --namespace fenceline-system --create-namespace --wait
-To install from a release's files instead, run release first.
+To install from a release's files instead, run release first. You can then push your own images from
+the shell to its registry, without TLS. Pods reach a server started in the shell at ${sandboxAddress}.
 Each checkout has its own cluster. Your kubeconfig is never read or changed.`,
   )
   .enablePositionalOptions()
