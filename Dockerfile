@@ -27,7 +27,7 @@ COPY launcher /build
 RUN ["go", "-C", "/build", "build", "-trimpath", "-ldflags=-s -w"]
 
 FROM ${BASE}
-ARG VERSION=0.2.0
+ARG VERSION=0.3.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="fenceline" \
       org.opencontainers.image.description="Fencing tokens for Kubernetes, from the Lease to the resource that rejects a stale write" \

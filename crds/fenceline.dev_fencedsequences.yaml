@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
   annotations:
-    fenceline.dev/version: 0.2.0
+    fenceline.dev/version: 0.3.0
 spec:
   group: fenceline.dev
   scope: Cluster

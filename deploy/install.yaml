@@ -18,7 +18,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   maxUnavailable: 1
@@ -46,7 +46,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
 data:
   config.yaml: |
@@ -59,7 +59,7 @@ data:
       managed:
         names: ["fenceline.fenceline-system.svc","fenceline.fenceline-system.svc.cluster.local","fenceline.fenceline-system","fenceline-gateway.fenceline-system.svc","fenceline-gateway.fenceline-system.svc.cluster.local","fenceline-gateway.fenceline-system","localhost"]
     injection:
-      image: ghcr.io/fenceline/fenceline:0.2.0
+      image: ghcr.io/fenceline/fenceline:0.3.0
       imagePullPolicy: Never
       server: https://fenceline.fenceline-system.svc:8443
       cpu: "20m"
@@ -76,7 +76,7 @@ metadata:
     app.kubernetes.io/name: fenceline
     fenceline.dev/keep: "true"
   annotations:
-    fenceline.dev/version: 0.2.0
+    fenceline.dev/version: 0.3.0
     helm.sh/resource-policy: keep
 spec:
   group: fenceline.dev
@@ -1086,7 +1086,7 @@ metadata:
     app.kubernetes.io/name: fenceline
     fenceline.dev/keep: "true"
   annotations:
-    fenceline.dev/version: 0.2.0
+    fenceline.dev/version: 0.3.0
     helm.sh/resource-policy: keep
 spec:
   group: fenceline.dev
@@ -1242,7 +1242,7 @@ metadata:
     app.kubernetes.io/name: fenceline
     fenceline.dev/keep: "true"
   annotations:
-    fenceline.dev/version: 0.2.0
+    fenceline.dev/version: 0.3.0
     helm.sh/resource-policy: keep
 spec:
   group: fenceline.dev
@@ -1995,10 +1995,10 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
   annotations:
-    fenceline.dev/version: "0.2.0"
+    fenceline.dev/version: "0.3.0"
     fenceline.dev/roles: "[]"
 spec:
   selector:
@@ -2017,7 +2017,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fenceline
     app.kubernetes.io/instance: fenceline
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
 spec:
   replicas: 2
@@ -2033,10 +2033,10 @@ spec:
       labels:
         app.kubernetes.io/name: fenceline
         app.kubernetes.io/instance: fenceline
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: kubectl
       annotations:
-        checksum/config: c9bece01d8c144c682331139ca5efe50865cfcd606c1e196b7b8fac46fc99726
+        checksum/config: 8f497507e41ab156d0c708b4fb3de649acd6bc9adfe56255e9c2c35578624c10
     spec:
       serviceAccountName: fenceline-controller
       terminationGracePeriodSeconds: 30
@@ -2047,7 +2047,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: controller
-          image: ghcr.io/fenceline/fenceline:0.2.0
+          image: ghcr.io/fenceline/fenceline:0.3.0
           imagePullPolicy: Never
           startupProbe:
             httpGet: { path: /livez, port: ops }

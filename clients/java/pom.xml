@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.fenceline</groupId>
   <artifactId>fenceline</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <name>Fenceline</name>
   <description>Fenceline locks and fenced PostgreSQL transactions on shared connection pools</description>
   <licenses>

@@ -57,7 +57,7 @@ spec:
               echo "orders,42" > /work/out/totals.csv
       containers:
         - name: publish
-          image: ghcr.io/fenceline/fenceline:0.2.0
+          image: ghcr.io/fenceline/fenceline:0.3.0
           imagePullPolicy: Never # The project does not own this name: use your image, and remove this line.
           args: [s3, publish, /work/out, --resource=shop/reports, --token=@/work/token]
           envFrom: [{ secretRef: { name: s3-worker } }]

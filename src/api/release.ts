@@ -1,5 +1,5 @@
 /** The version of this source tree. `npm run set-version` changes it together with its copies. */
-export const releaseVersion = "0.2.0";
+export const releaseVersion = "0.3.0";
 
 /** On the CRDs and the Service: the version of the manifests, whichever image they were installed with. */
 export const versionAnnotation = "fenceline.dev/version";

@@ -12,7 +12,7 @@ spec:
   initContainers:
     - name: fetch
       restartPolicy: Always
-      image: ghcr.io/fenceline/fenceline:0.2.0
+      image: ghcr.io/fenceline/fenceline:0.3.0
       imagePullPolicy: Never # The project does not own this name: use your image, and remove this line.
       args:
         [

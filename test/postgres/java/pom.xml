@@ -11,7 +11,7 @@
     <dependency>
       <groupId>dev.fenceline</groupId>
       <artifactId>fenceline</artifactId>
-      <version>0.2.0</version>
+      <version>0.3.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

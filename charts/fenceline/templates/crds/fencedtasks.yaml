@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: fenceline
     fenceline.dev/keep: "true"
   annotations:
-    fenceline.dev/version: 0.2.0
+    fenceline.dev/version: 0.3.0
     helm.sh/resource-policy: keep
 spec:
   group: fenceline.dev
