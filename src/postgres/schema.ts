@@ -293,28 +293,43 @@ const dropRoles = async (session: Session): Promise<void> => {
     end $do$`);
 };
 
+const removalTimeoutMs = 30_000;
+
+/** The caller's guarded tables, and then the guard's own. The removal locks any others when it reaches them. */
+const tablesToLock = (includesSchema: boolean): string => sql`select c.oid::regclass::text as name
+  from pg_class c, to_regnamespace('fenceline') guard
+  where c.relkind in ('r', 'p') and pg_has_role(c.relowner, 'USAGE') and has_schema_privilege(c.relnamespace, 'USAGE')
+    and has_table_privilege(c.oid, 'UPDATE, DELETE, TRUNCATE')
+    and case when c.relnamespace = guard::oid then ${String(includesSchema)}::boolean
+      else not c.relispartition and exists (select from pg_trigger t join pg_proc p on p.oid = t.tgfoid
+        where t.tgrelid = c.oid and p.pronamespace = guard::oid) end
+  order by c.relnamespace = guard::oid, 1`;
+
 /**
  * Drops the schema, its triggers, and roles that no other database on the server uses. High-water marks are lost.
  * Returns false if another role owns the schema and the DDL guard: then only the caller's tables are unguarded.
  * @throws SchemaError before any change if objects that are not the guard's would be deleted.
+ * @throws DatabaseError that names the blocking sessions if a table stays locked.
  */
 export const removeSchema = (database: Database, { keepRoles = false } = {}): Promise<boolean> =>
   database.session(
     async (session) => {
       await session("begin");
       await session(`set local lock_timeout = '30s'; select pg_advisory_xact_lock(${advisoryGateClass}, 0)`);
-      if ((await session(ddlGuardOwner)).length > 0) {
-        await releaseTables(session, database.where);
-        await session("commit");
-        return false;
-      }
-      await assertNothingForeign(session, database.where);
-      await session(dropDdlGuard);
-      // Dropping the functions cascades to every trigger that calls them.
-      await session("drop schema if exists fenceline cascade");
-      if (!keepRoles) await dropRoles(session);
+      const { where } = database;
+      const mayDrop = (await session(ddlGuardOwner)).length === 0;
+      if (mayDrop) await assertNothingForeign(session, where);
+      await withLocks(session, { where, timeoutMs: removalTimeoutMs }, async (take) => {
+        for (const row of await session(tablesToLock(mayDrop)))
+          await take(tableLock(z.string().parse(row["name"]), "access exclusive"));
+        if (!mayDrop) return releaseTables(session, where);
+        await session(dropDdlGuard);
+        // Dropping the functions cascades to every trigger that calls them.
+        await session("drop schema if exists fenceline cascade");
+        if (!keepRoles) await dropRoles(session);
+      });
       await session("commit");
-      return true;
+      return mayDrop;
     },
-    { withinMs: 60_000 },
+    { withinMs: removalTimeoutMs + 60_000 },
   );

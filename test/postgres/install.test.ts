@@ -81,6 +81,19 @@ test("install yields to a transaction that locks the tables in the opposite orde
   expect(await stateOf(writer.query("insert into items values (2)"))).toBe("FNC02");
 });
 
+test("remove --all lets other queries pass while it waits for a long transaction", async () => {
+  const db = await applicationDatabase(server, tables);
+  await db.fence("orders");
+  await db.owner.query("begin; select from orders");
+  const removed = db.guard("remove", "--all");
+  await db.blocked(1);
+  // Behind one long lock request, this query would end only after the removal had failed.
+  await db.admin.query("select from orders");
+  await db.owner.query("commit");
+  expect(await removed).toMatchObject({ code: 0 });
+  expect(await stateOf(db.job.query(insert))).toBe("00000");
+});
+
 test("the owner's pg_dump keeps working, and other backup roles are told what to grant", async () => {
   const db = await applicationDatabase(server, tables);
   await db.admin.query("create role backup login; grant select on items, orders, orders_id_seq to backup");
