@@ -5,9 +5,10 @@
  */
 import { EventEmitter } from "node:events";
 import type { LeaseObject } from "../api/kubernetes/lease.ts";
+import { resourceLabel } from "../api/names.ts";
 import { grantedToken, holderId, renewedSeconds } from "../core/lease.ts";
 import { observe, type Observation } from "../core/observation.ts";
-import { after, elapsed } from "../core/time.ts";
+import { after, elapsed, type MonoTime } from "../core/time.ts";
 import { higher, noToken, type Token } from "../core/token.ts";
 import type { Change } from "../kube/cache.ts";
 import { heartbeatOf } from "../kube/heartbeats.ts";
@@ -62,8 +63,10 @@ export interface LeaseCache {
   /** Invalidates observation times until the watch is {@link resumed}. Pass `namespace` for a per-namespace watch. */
   interrupted(namespace?: string): void;
   resumed(namespace?: string): void;
-  /** Handles a rollback of the API server's state: discards all versions but keeps the highest tokens. */
-  regressed(): void;
+  /** Call for each new connection of a watch. Also forgets the Leases that the watch has failed to deliver. */
+  opened(namespace?: string): void;
+  /** Handles a rollback of the API server's state: discards the versions but keeps the highest tokens. */
+  regressed(namespace?: string): void;
   /** Calls `wake` when the resource's entry changes. Returns a function that unsubscribes. */
   onChange(resource: LockName, wake: () => void): () => void;
   /** Defined while the resource's Lease or sequence may have been rolled back. */
@@ -93,9 +96,17 @@ interface CacheEntry {
   repaired: number;
 }
 
+/**
+ * A synced watch delivers a write within this time. It never does if a restore has undone the write, or if the response
+ * arrived after the Lease's deletion.
+ */
+const maxUndeliveredMs = 10_000;
+
 export const makeLeaseCache = (clock: Clock, outages: Outages): LeaseCache => {
   const entries = new Map<string, CacheEntry>();
   const leases = new Map<string, CachedLease>();
+  /** The Leases that only a response has shown, with the time of the first one. */
+  const undelivered = new Map<string, { lock: LockName; since: MonoTime }>();
   const changes = new EventEmitter().setMaxListeners(0);
   const renewals = makeRenewalMonitor(clock);
   const watch = makeWatchOrder(clock);
@@ -139,7 +150,7 @@ export const makeLeaseCache = (clock: Clock, outages: Outages): LeaseCache => {
     wakeAll();
   };
 
-  const isSynced = ({ namespace }: ResourceName): boolean =>
+  const isSynced = ({ namespace }: Pick<ResourceName, "namespace">): boolean =>
     !interruptedWatches.has(undefined) && !interruptedWatches.has(namespace);
 
   /** While the watch is interrupted each record counts as just seen, so that no lease expires. */
@@ -210,6 +221,7 @@ export const makeLeaseCache = (clock: Clock, outages: Outages): LeaseCache => {
         cache.drop(lock, object.metadata.uid);
       } else cache.put(lock, lease);
       watch.watched(lock, type === "deleted" ? undefined : lease.view);
+      if (leases.get(lockId(lock))?.lease.view.uid === lease.view.uid) undelivered.delete(lockId(lock));
       return { lock, lease };
     },
 
@@ -233,6 +245,11 @@ export const makeLeaseCache = (clock: Clock, outages: Outages): LeaseCache => {
       if (previous !== undefined && !newer(lease.view.resourceVersion, previous.lease.view.resourceVersion))
         return withSyncedObservation(resource, previous);
       const known = recordObservation(key, lease, previous);
+      const isNew =
+        previous?.lease.view.uid !== lease.view.uid && watch.get(resource)?.uid !== lease.view.uid;
+      // The watch never delivers a Lease that has lost its label, and forgetting it would keep postponing its expiry.
+      if (isNew && lease.object.metadata.labels?.[resourceLabel] !== undefined)
+        undelivered.set(key, { lock: resource, since: clock.mono() });
       const entry = getOrCreateEntry(keyOf(resource));
       entry.highest = higher(entry.highest, grantedToken(lease.view));
       if (resource.key !== undefined) {
@@ -249,6 +266,7 @@ export const makeLeaseCache = (clock: Clock, outages: Outages): LeaseCache => {
       const known = leases.get(key);
       if (known === undefined || (uid !== undefined && known.lease.view.uid !== uid)) return;
       leases.delete(key);
+      undelivered.delete(key);
       if (resource.key !== undefined) entries.get(keyOf(resource))?.keys?.delete(resource.key);
       changes.emit(key);
     },
@@ -263,16 +281,26 @@ export const makeLeaseCache = (clock: Clock, outages: Outages): LeaseCache => {
       restartObservations();
     },
 
-    regressed() {
+    opened(namespace) {
+      watch.opened(namespace);
+      for (const { lock, since } of undelivered.values())
+        if (isSynced(lock) && elapsed(since, clock.mono()) > maxUndeliveredMs) cache.drop(lock);
+      heartbeats.forgetUndelivered(maxUndeliveredMs, isSynced);
+    },
+
+    regressed(namespace) {
+      // Each watch delivers only its own Leases again, so those of other namespaces must stay.
+      const isAffected = (id: string) => namespace === undefined || id.startsWith(`${namespace}/`);
       restores += 1;
-      epoch += 1;
-      leases.clear();
-      heartbeats.clear();
-      renewals.reset();
-      watch.clear();
-      spareRanges.clear();
-      for (const { keys } of entries.values()) keys?.clear();
-      wakeAll();
+      for (const id of leases.keys()) {
+        if (!isAffected(id)) continue;
+        leases.delete(id);
+        undelivered.delete(id);
+      }
+      heartbeats.clear(namespace);
+      watch.clear(isAffected);
+      for (const [id, { keys }] of entries) if (isAffected(id)) keys?.clear();
+      restartObservations();
     },
 
     onChange(resource, wake) {
@@ -322,7 +350,8 @@ export const readFresh = async (
   }
   if (before !== undefined && newer(before, lease.view.resourceVersion)) {
     log.warn({ resource: keyOf(resource) }, "the API server's state was rolled back");
-    cache.regressed();
+    cache.regressed(resource.namespace);
+    cache.watch.reportRestore(resource.namespace);
   }
   return cache.put(resource, lease);
 };

@@ -6,6 +6,7 @@
 import { EventEmitter } from "node:events";
 import type { LeaseView } from "../core/lease.ts";
 import { lockId, type LockName } from "../kube/leases.ts";
+import type { Reflector } from "../kube/reflector.ts";
 import type { Clock } from "../runtime/clock.ts";
 
 /** After this long, an uncached read is faster than the watch. */
@@ -14,15 +15,18 @@ const maxWaitMs = 250;
 /** Resource versions are decimal and grow within one history of etcd (KEP-5504). */
 export const newer = (a: string, b: string): boolean => BigInt(a) > BigInt(b);
 
+type LeaseWatch = Pick<Reflector<never>, "expectEvent" | "reportRestore">;
+
 export const makeWatchOrder = (clock: Pick<Clock, "timer">) => {
   const versions = new Map<string, LeaseView>();
   const deliveries = new EventEmitter().setMaxListeners(0);
-  const listeners = new Map<string | undefined, () => void>();
+  const watches = new Map<string | undefined, LeaseWatch>();
   /** Namespaces whose watch has delivered nothing since a wait timed out. */
   const stalled = new Set<string>();
   const confirmed = new Map<string | undefined, Set<string>>();
 
-  const expectEvent = (namespace: string): void => (listeners.get(namespace) ?? listeners.get(undefined))?.();
+  const watchOf = (namespace: string) => watches.get(namespace) ?? watches.get(undefined);
+  const expectEvent = (namespace: string): void => watchOf(namespace)?.expectEvent();
 
   const isDelivered = (id: string, { uid, resourceVersion }: LeaseView): boolean => {
     const last = versions.get(id);
@@ -52,14 +56,16 @@ export const makeWatchOrder = (clock: Pick<Clock, "timer">) => {
     confirmedIn: (namespace: string): Set<string> =>
       confirmed.get(namespace) ?? confirmed.get(undefined) ?? new Set(),
 
-    clear: (): void => versions.clear(),
+    clear(matches: (lockId: string) => boolean): void {
+      for (const id of versions.keys()) if (matches(id)) versions.delete(id);
+    },
 
     /** Reports that a write in this namespace has completed, and that its event has not arrived. */
     expectEvent,
+    /** Has the watch of this namespace deliver every Lease again. */
+    reportRestore: (namespace: string): void => watchOf(namespace)?.reportRestore(),
     /** `namespace` is undefined for a cluster-wide watch. */
-    onEventExpected(namespace: string | undefined, listener: () => void): void {
-      listeners.set(namespace, listener);
-    },
+    attach: (namespace: string | undefined, watch: LeaseWatch): void => void watches.set(namespace, watch),
 
     /** Resolves with true once the watch has delivered this version or a later one, and with false if it is late. */
     async hasDelivered(lock: LockName, view: LeaseView): Promise<boolean> {

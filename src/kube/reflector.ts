@@ -6,13 +6,12 @@
  * | listing | reads all pages | watching; backoff on failure, including a 410 on a later page |
  * | verifying | reads the server's resourceVersion | watching; listing if it is below ours (restore) |
  * | watching | reads events for 20 to 30 s, until the server closes the watch | watching; verifying if no bookmark arrived |
- * | backoff | waits 0.25 to 10 s with jitter, or for Retry-After | verifying after a broken watch or a 429; otherwise listing |
+ * | backoff | waits 0.25 to 10 s with jitter, or for Retry-After | verifying after a 429, or after a broken watch with a recent change; otherwise listing |
  *
- * Watches are short because the server sends a bookmark 2 s before each one ends, which proves that the connection is
- * alive and the position is current. A watch that overruns its timeout by 5 s is treated as half-open, so a dead
- * connection is detected within 35 s. A watch from a resourceVersion above the server's, as after an etcd restore,
- * returns no error. It gets either no bookmark or one below our position, and both lead to a relist.
- * A consumer that has just written an object can have a silent watch replaced sooner, with {@link Reflector.expectEvent}.
+ * After an etcd restore, the server accepts a watch from any resourceVersion without an error. If it is still below our
+ * position, the watch gets no bookmark or a lower one, and both lead to a relist. It may also have passed our position
+ * with other changes. A watch that follows a verification therefore starts before the last change, and the reflector
+ * lists unless the server repeats that change.
  *
  * Guarantees and limits:
  * - The cache never skips an object. Each cached state existed on the server at or after the last list, and the newest
@@ -42,6 +41,7 @@ import { parseJson } from "./json.ts";
 import { shareEqualParts } from "./share.ts";
 import type { Kind, KubeObject, Ref, Transport } from "./types.ts";
 import { errorOf, messageOf } from "../core/message.ts";
+import { makeWatchConnection, Relist, stableWatchMs } from "./watch-connection.ts";
 
 export interface ReflectorOptions<T extends KubeObject> extends RuntimeDeps {
   transport: Transport;
@@ -96,23 +96,17 @@ export interface Reflector<T extends KubeObject> {
    * The epoch is kept, because the write shows that the server is reachable, and the watch may only be slow.
    */
   expectEvent: () => void;
+  /** Call when a read has shown an etcd restore. The reflector lists again, and reports that as a restore. */
+  reportRestore: () => void;
   stats(): ReflectorStats;
 }
 
 const pageSize = 500;
-const watchSeconds = { least: 20, spread: 11 };
-/** Grace period after a watch's timeout, for rounding to seconds and network latency. */
-const watchGraceMs = 5_000;
-/** A watch that lasts this long resets the backoff. */
-const stableWatchMs = 10_000;
-/** How long a watch may stay silent after a write. */
-const maxSilenceMs = 500;
 const backoff = { baseMs: 250, maxMs: 10_000, jitter: [0.5, 1] } as const;
 /** Longer throttling is an interruption, and could hide a restore of etcd. */
 const maxThrottledMs = backoff.maxMs;
 
-/** The watch cannot resume from our resourceVersion, so a full list is required. */
-class Relist extends Error {}
+const restoreReported = "a read has shown that the server was restored";
 
 /** resourceVersions are comparable decimal numbers: guaranteed from Kubernetes 1.35, and always true with etcd. */
 const isBelow = (a: string, b: string): boolean =>
@@ -128,6 +122,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   const { namespace, labelSelector, fieldSelector } = options;
   const path = buildApiPath(kind, namespace);
   const resource = kind.plural;
+  const connection = makeWatchConnection({ ...options, path, resource, labelSelector, fieldSelector });
   const cache = makeObjectCache<T>();
   const unreadable = new Map<string, string>();
   const counts = { lists: 0, watches: 0, interruptions: 0, handlerErrors: 0 };
@@ -148,10 +143,9 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   let accepted = false;
   let failures = 0;
   let lastParsed: T | undefined;
-  /** Defined while a watch is open. */
-  let onEventExpected: (() => void) | undefined;
-  /** If no watch has delivered anything since, another replacement would only hide the fault from the timeout. */
-  let replaced: { at: MonoTime; hasDelivered: boolean } | undefined;
+  /** The last event and the position before it, unless a list or a bookmark followed. */
+  let lastChange: { before: string; line: string } | undefined;
+  let isRestoreReported = false;
   /** Time of the first 429 since the last list or accepted watch. */
   let throttledSince: MonoTime | undefined;
   const isThrottledTooLong = (moreMs = 0) =>
@@ -244,6 +238,8 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     let next: string | undefined;
     let resourceVersion: string;
     counts.lists++;
+    regressed ||= isRestoreReported;
+    isRestoreReported = false;
     do {
       const page = await send({ limit: pageSize, continue: next }, signal);
       for (const item of page.items) {
@@ -260,6 +256,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     if (objects.some((object) => isOlder(object, cache.get(object.metadata)))) regressed = true;
     if (newest !== undefined && isBelow(resourceVersion, newest)) regressed = true;
     position = newest = resourceVersion;
+    lastChange = undefined;
     verified = true;
     throttledSince = undefined;
     const changes = cache.replace(objects, regressed);
@@ -273,7 +270,6 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   const verify = async (from: string, signal: AbortSignal) => {
     const { resourceVersion } = await send({ limit: 1 }, signal);
     if (isBelow(resourceVersion, from)) throw markRegressed(from, resourceVersion);
-    verified = true;
   };
 
   const apply = (line: string): "bookmark" | "change" => {
@@ -297,47 +293,12 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     return "change";
   };
 
-  /** Returns when the server closes the watch cleanly, or when it misses an expected event. */
   const watch = async (from: string, signal: AbortSignal) => {
-    const timeoutSeconds = watchSeconds.least + Math.floor(random.float() * watchSeconds.spread);
-    const request = {
-      method: "GET" as const,
-      path:
-        path +
-        buildQuery({
-          labelSelector,
-          fieldSelector,
-          watch: true,
-          allowWatchBookmarks: true,
-          resourceVersion: from,
-          timeoutSeconds,
-        }),
-      verb: "watch",
-      resource,
-    };
     if (signal.aborted) return;
-    // AbortSignal.any would retain its listeners until a signal is aborted.
-    const attempt = new AbortController();
-    const stop = () => attempt.abort(signal.reason);
-    signal.addEventListener("abort", stop);
-    const start = clock.mono();
-    let stalled = false;
-    const cancel = clock.timer(timeoutSeconds * 1000 + watchGraceMs, () => {
-      stalled = true;
-      attempt.abort();
-    });
-    const silence: { cancel?: (() => void) | undefined; isTooLong?: true } = {};
-    const replace = () => {
-      log.warn({ kind: resource }, "the watch has not delivered a completed write; replacing it");
-      silence.isTooLong = true;
-      replaced = { at: clock.mono(), hasDelivered: false };
-      attempt.abort();
-    };
-    counts.watches++;
-    try {
-      const response = await transport.open(request, attempt.signal);
-      if (response.status !== 200)
-        throw responseError(request, { ...response, body: response.body ?? "" }, transport);
+    let expected = verified ? undefined : lastChange;
+    const seen: { bookmark?: true; end?: "closed" | "replaced" } = {};
+    const onAccepted = () => {
+      if (isRestoreReported) throw new Relist(restoreReported);
       if (isThrottledTooLong()) {
         failures = 0;
         throw new Relist("listing again after prolonged throttling");
@@ -346,37 +307,25 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       accepted = true;
       guarded(() => options.onOpened?.());
       resume();
-      onEventExpected = () => {
-        if (
-          replaced === undefined ||
-          (replaced.hasDelivered && elapsed(replaced.at, clock.mono()) >= stableWatchMs)
-        )
-          silence.cancel ??= clock.timer(maxSilenceMs, replace);
-      };
-      let bookmarked = false;
-      for await (const line of response.lines) {
-        if (signal.aborted) return;
-        silence.cancel?.();
-        silence.cancel = undefined;
-        if (replaced !== undefined) replaced.hasDelivered = true;
-        if (apply(line) === "bookmark") bookmarked = true;
-      }
-      verified = bookmarked;
-    } catch (error) {
-      verified = false;
-      if (silence.isTooLong && !(error instanceof Relist)) return;
-      if (stalled)
-        throw new KubeError("unreachable", "the watch stalled past its timeout", {
-          cause: error,
-        });
-      throw error;
+    };
+    const onLine = (line: string) => {
+      const before = position;
+      if (expected !== undefined) {
+        if (line !== expected.line) throw new Relist("the server did not repeat the last change");
+        expected = undefined;
+      } else if (apply(line) === "bookmark") {
+        seen.bookmark = true;
+        lastChange = undefined;
+      } else lastChange = before === undefined || before === position ? undefined : { before, line };
+    };
+    const start = clock.mono();
+    verified = false;
+    counts.watches++;
+    try {
+      seen.end = await connection.read(expected?.before ?? from, { onAccepted, onLine }, signal);
+      verified = seen.end === "closed" && seen.bookmark === true;
     } finally {
-      cancel();
-      silence.cancel?.();
-      onEventExpected = undefined;
-      signal.removeEventListener("abort", stop);
-      attempt.abort();
-      if (accepted && !silence.isTooLong)
+      if (accepted && seen.end !== "replaced")
         failures = elapsed(start, clock.mono()) >= stableWatchMs ? 0 : failures + 1;
     }
   };
@@ -406,9 +355,9 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
         if (signal.aborted) break;
         const throttled = !accepted && error instanceof KubeError && error.status === 429;
         if (throttled) throttledSince ??= clock.mono();
-        // Only a broken or throttled watch is resumed. After any other failure the server may have been restored and
-        // passed our resourceVersion again, which only a list reveals. A restarted API server returns 410 anyway.
-        if (!(accepted || throttled) || error instanceof Relist) position = undefined;
+        // A broken watch resumes only if a repeated change can rule out a restore. A restarted API server returns 410.
+        const mayResume = throttled || (accepted && lastChange !== undefined);
+        if (!mayResume || error instanceof Relist) position = undefined;
         if (!accepted) failures++;
         if (error instanceof KubeError && error.code === "forbidden") denied.resolve();
         const delayMs = retryDelayMs(error);
@@ -426,7 +375,11 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     get: (ref) => cache.get(ref),
     list: () => [...cache.values()],
     epoch: () => epoch,
-    expectEvent: () => onEventExpected?.(),
+    expectEvent: connection.expectEvent,
+    reportRestore() {
+      isRestoreReported = true;
+      connection.fail(new Relist(restoreReported));
+    },
     healthy: () => isSynced && !interrupted && stopping?.aborted === false,
     stats: () => ({
       objects: cache.size(),

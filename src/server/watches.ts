@@ -74,14 +74,14 @@ export const makeWatches = (
         metrics.watchRestartsTotal.inc();
         cache.interrupted(namespace);
       },
-      onOpened: () => cache.watch.opened(namespace),
+      onOpened: () => cache.opened(namespace),
       onResumed: () => cache.resumed(namespace),
       onRegressed() {
-        cache.regressed();
+        cache.regressed(namespace);
         on.regressed();
       },
     });
-    cache.watch.onEventExpected(namespace, reflector.expectEvent);
+    cache.watch.attach(namespace, reflector);
     return reflector;
   });
   return { resources, sequences, leases };

@@ -1,4 +1,5 @@
 /** What a replica knows about heartbeats: when each was renewed, and which keys are bound to it. */
+import { elapsed, type MonoTime } from "../../core/time.ts";
 import type { Heartbeat } from "../../kube/heartbeats.ts";
 import type { LockName } from "../../kube/leases.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -16,7 +17,17 @@ interface HeartbeatCacheDeps {
 export const makeHeartbeatCache = ({ clock, epoch, wake }: HeartbeatCacheDeps) => {
   const observations = makeHeartbeatObservations(clock);
   const keys = makeBoundKeys();
-  const put = (heartbeat: Heartbeat): void => observations.put(heartbeat, epoch());
+  /** The UIDs that exist according to the watch. */
+  const delivered = new Set<string>();
+  /** The heartbeats that only a response has shown, with the time of the first one. */
+  const undelivered = new Map<string, { namespace: string; since: MonoTime }>();
+
+  const put = (heartbeat: Heartbeat): void => {
+    const { uid, namespace = "" } = heartbeat.object.metadata;
+    observations.put(heartbeat, epoch());
+    if (!delivered.has(uid) && !undelivered.has(uid))
+      undelivered.set(uid, { namespace, since: clock.mono() });
+  };
 
   const markEnded = (last: Heartbeat): void => {
     observations.markEnded(last, epoch());
@@ -43,13 +54,24 @@ export const makeHeartbeatCache = ({ clock, epoch, wake }: HeartbeatCacheDeps) =
     },
 
     watched(heartbeat: Heartbeat, isDeleted: boolean): void {
+      undelivered.delete(heartbeat.view.uid);
       if (isDeleted) {
+        delivered.delete(heartbeat.view.uid);
         markEnded(heartbeat);
         observations.prune(keys.has);
         return;
       }
+      delivered.add(heartbeat.view.uid);
       put(heartbeat);
       keys.delivered(heartbeat.view);
+    },
+
+    forgetUndelivered(maxMs: number, isSynced: (of: { namespace: string }) => boolean): void {
+      for (const [uid, entry] of undelivered) {
+        if (!isSynced(entry) || elapsed(entry.since, clock.mono()) <= maxMs) continue;
+        undelivered.delete(uid);
+        observations.forget(uid);
+      }
     },
 
     keyWatched(key: BoundKey, isDeleted: boolean): void {

@@ -52,7 +52,16 @@ export const makeHeartbeatObservations = (clock: Clock) => {
     if (isReplaced || versionOf(heartbeat) > versionOf(byName.get(id))) byName.set(id, heartbeat);
   };
 
+  const forget = (uid: string): void => {
+    const heartbeat = byUid.get(uid)?.heartbeat;
+    byUid.delete(uid);
+    const id = heartbeat && refId(heartbeat.object.metadata);
+    if (id !== undefined && byName.get(id)?.view.uid === uid) byName.delete(id);
+  };
+
   return {
+    forget,
+
     get: (uid: string): ObservedHeartbeat | undefined => byUid.get(uid),
 
     /** The heartbeat that is believed to exist under this name. */
@@ -91,17 +100,14 @@ export const makeHeartbeatObservations = (clock: Clock) => {
 
     /** Forgets the heartbeats that no longer exist, unless a key is still bound to them. */
     prune(hasKeys: (uid: string) => boolean): void {
-      for (const [uid, { state, heartbeat }] of byUid) {
-        if (state === "live" || hasKeys(uid)) continue;
-        byUid.delete(uid);
-        const id = heartbeat && refId(heartbeat.object.metadata);
-        if (id !== undefined && byName.get(id)?.view.uid === uid) byName.delete(id);
-      }
+      for (const [uid, { state }] of byUid) if (state !== "live" && !hasKeys(uid)) forget(uid);
     },
 
-    clear: (): void => {
-      byUid.clear();
-      byName.clear();
+    /** Forgets the heartbeats of one namespace or of all, and those whose namespace is unknown. */
+    clear: (namespace: string | undefined): void => {
+      for (const [uid, { heartbeat }] of byUid)
+        if (namespace === undefined || (heartbeat?.object.metadata.namespace ?? namespace) === namespace)
+          forget(uid);
     },
   };
 };

@@ -87,14 +87,14 @@ export const startProcess = (options: ProcessOptions) => {
       controller.changed(keyOf(lock));
     },
     onInterrupted: () => cache.interrupted(),
-    onOpened: () => cache.watch.opened(undefined),
+    onOpened: () => cache.opened(),
     onResumed: () => cache.resumed(),
     onRegressed() {
       cache.regressed();
       controller.regressed();
     },
   });
-  cache.watch.onEventExpected(undefined, leases.expectEvent);
+  cache.watch.attach(undefined, leases);
   const store = makeStatusStore({
     client,
     issuer,

@@ -51,6 +51,39 @@ describe("the Lease cache", () => {
     expect(cache.get(orders)).toBeUndefined();
   });
 
+  it("forgets a response that arrives after the Lease's deletion", async () => {
+    const { cache, clock } = start();
+    const deleted = lease("7");
+    cache.watched({ type: "added", object: deleted.object });
+    cache.watched({ type: "deleted", object: deleted.object });
+    cache.put(orders, deleted);
+    cache.opened();
+    expect(cache.get(orders)).toBeDefined();
+    await clock.advance(20_000);
+    cache.opened();
+    expect(cache.get(orders)).toBeUndefined();
+  });
+
+  it.each(["the watch confirms", "has lost its label"])("keeps a response whose Lease %s", async (which) => {
+    const { cache, clock } = start();
+    const written = lease("7");
+    if (which === "has lost its label") written.object.metadata.labels = {};
+    cache.put(orders, written);
+    if (which === "the watch confirms") cache.watched({ type: "added", object: written.object });
+    await clock.advance(20_000);
+    cache.opened();
+    expect(cache.get(orders)).toBeDefined();
+  });
+
+  it("keeps the Leases of other watches when one namespace's watch detects a restore", () => {
+    const { cache } = start();
+    cache.put(orders, lease("7"));
+    cache.regressed("sho");
+    expect(cache.get(orders)).toBeDefined();
+    cache.regressed("shop");
+    expect(cache.get(orders)).toBeUndefined();
+  });
+
   it("notifies listeners only when their entry changes", () => {
     const { cache } = start();
     let notifications = 0;

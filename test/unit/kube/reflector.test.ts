@@ -111,6 +111,8 @@ describe("normal operation", () => {
 describe("faults", () => {
   it("resumes a broken watch without relisting or missing changes", async () => {
     const { server, reflector, states, clock, changes, level: expectSynced } = await setup();
+    server.put("a", lease("y"));
+    await settle();
     const before = reflector.epoch();
     server.cut();
     server.put("b", lease("x"));
@@ -124,7 +126,7 @@ describe("faults", () => {
     expect(states).toEqual(["interrupted", "resumed"]);
     expect(reflector.epoch()).toBeGreaterThan(during);
     expect(reflector.healthy()).toBe(true);
-    expect(changes).toEqual(["added a", "added b", "deleted a"]);
+    expect(changes).toEqual(["added a", "modified a", "added b", "deleted a"]);
     expect(reflector.stats()).toMatchObject({ lists: 1, interruptions: 1 });
     expectSynced();
   });
@@ -239,6 +241,7 @@ describe("faults", () => {
 
   it("treats a truncated line as a broken connection and resumes before it", async () => {
     const { server, reflector, clock, level: expectSynced, states } = await setup();
+    server.put("a", lease("y"));
     server.say('{"type":"MODIFIED","object":{"metadata":{"na');
     await clock.advance(1_000);
     expect(states).toEqual(["interrupted", "resumed"]);
@@ -313,6 +316,29 @@ describe("a server that was restored from a backup", () => {
     expect(reflector.stats().lists).toBe(2);
     expect(changes.slice(-3)).toEqual(["regressed", "deleted b", "modified a"]);
     expectSynced();
+  });
+
+  it.each([
+    ["a recent change", 0],
+    ["no change since the last bookmark", 31_000],
+  ])("is listed although it has passed the position of a broken watch with %s", async (_, quietMs) => {
+    const { server, clock, level: expectSynced } = await setup();
+    const restore = server.snapshot();
+    server.put("b", lease("x"));
+    await clock.advance(quietMs);
+    server.cut();
+    restore();
+    for (const name of ["c", "d", "e"]) server.put(name, lease("x"));
+    await clock.advance(3_000);
+    expectSynced();
+  });
+
+  it("has all its objects delivered again when a consumer reports the restore", async () => {
+    const { reflector, clock, changes } = await setup();
+    reflector.reportRestore();
+    await clock.advance(2_000);
+    expect(changes).toEqual(["added a", "regressed", "modified a"]);
+    expect(reflector.healthy()).toBe(true);
   });
 
   it("is detected by a missing bookmark while the connection stays up", async () => {

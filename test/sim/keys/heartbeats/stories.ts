@@ -21,7 +21,7 @@ const story =
 /** The replica cannot replace its watch, as if the replacement were silent too. */
 const silence = ({ world }: Run, replica: 0 | 1): void => {
   const { actor, cache } = world.replicas[replica];
-  cache.watch.onEventExpected(undefined, () => {});
+  cache.watch.attach(undefined, { expectEvent() {}, reportRestore() {} });
   world.api.watches.silence(actor.name, "leases");
 };
 
