@@ -27,6 +27,7 @@ const places: [files: string[], before: string][] = [
     [
       "{README,SECURITY}.md",
       "{charts/fenceline,examples,examples/*}/README.md",
+      // Not docs/releases, whose pages each describe a fixed version.
       "docs/{getting-started,guides,operations,reference,runbook}/*.md",
       "deploy/examples/**/*.yaml",
     ],

@@ -96,13 +96,9 @@ export const endRequest = request({
     .describe(
       "The cause, as one word: 1 … 128 printable characters. `Succeeded` with `InterruptedExit` reports exit code 0 after a request to stop, and `spec.onInterruptedExit` decides the outcome.",
     ),
-  exitCode: wholeNumber(1, 255)
-    .optional()
-    .describe(
-      "With `Failed`: the exit code of the process, 1 … 255. A 0.1.0 replica rejects the field: repeat the request without it.",
-    ),
+  exitCode: wholeNumber(1, 255).optional().describe("With `Failed`: the exit code of the process, 1 … 255."),
   additionalLocks: additionalLocks.describe(
-    "The same list as in `begin`. Send it with `Succeeded` and `Failed`: a success requires that they are still held, and a 0.1.0 replica, which checks only one ledger, rejects the field.",
+    "The same list as in `begin`. Send it with `Succeeded` and `Failed`: a success requires that they are still held.",
   ),
 });
 

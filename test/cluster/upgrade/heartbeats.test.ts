@@ -133,8 +133,8 @@ test("bound keys survive mixed replicas, a rollback to 0.1.0 and another upgrade
   await Promise.all([expectHeld(old, "a"), expectHeld(old, "dead")]);
   expectNoLoss();
 
-  // The procedure of the upgrade guide.
-  const guide = await readFile(new URL("../../../docs/operations/upgrade.md", import.meta.url), "utf8");
+  // The documented procedure for a rollback to 0.1.0.
+  const guide = await readFile(new URL("../../../docs/releases/0.2.0.md", import.meta.url), "utf8");
   const documented = (command: string): string[] => {
     expect(guide).toContain(`${command}\n`);
     return command.replace("shop/accounts", resource).split(" ").slice(1);

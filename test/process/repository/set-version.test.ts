@@ -1,4 +1,5 @@
 import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { planVersion } from "../../../deploy/set-version.ts";
@@ -22,6 +23,13 @@ test("a new version reaches the package, the chart, the examples and the docs, a
   expect(plan.get("docs/getting-started/installation.md")).toContain("fenceline-91.2.3rc1-py3-none-any.whl");
   expect(count("deploy/examples/s3.yaml")).toBeGreaterThan(0);
   expect(plan.get("docs/getting-started/installation.md")).not.toContain(releaseVersion);
+});
+
+test("a new version leaves the release pages unchanged, although they name artifacts", () => {
+  expect(readFileSync(new URL("../../../docs/releases/0.3.0.md", import.meta.url), "utf8")).toContain(
+    "fenceline-0.3.0.jar",
+  );
+  expect([...planVersion("91.2.3").keys()].filter((file) => file.startsWith("docs/releases/"))).toEqual([]);
 });
 
 test.each(["", "v1.2.3", "1.2", "1.2.3+build", "1.2.3-nightly.1"])("rejects the version %j", (version) => {
