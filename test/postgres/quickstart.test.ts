@@ -1,18 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { python, pythonEnvironment } from "../applications/installed.ts";
-import { clientPrograms } from "../harness/postgres-servers/installed.ts";
-import { installCommand, openTerminal } from "../support/cli/terminal.ts";
+import { expectGuideRejection, expectLines, prepareReader, slowly } from "../support/cli/reader.ts";
 import { listBlocks } from "../support/markdown-commands.ts";
 
 const page = "docs/getting-started/quickstart.md";
-const slowly = { timeout: 90_000, interval: 100 };
-
-const expectLines = async (output: () => string, expected: string) => {
-  for (const line of expected.trim().split("\n")) await expect.poll(output, slowly).toContain(line);
-};
 
 test("the quickstart works as printed", { timeout: 300_000 }, async () => {
   const steps = listBlocks(page, "sh");
@@ -20,12 +12,8 @@ test("the quickstart works as printed", { timeout: 300_000 }, async () => {
   expect([steps.length, outputs.length]).toEqual([3, 3]);
   const [start = "", work = "", takeOver = ""] = steps;
   const [first = "", second = "", rejected = ""] = outputs;
-  const home = mkdtempSync(path.join(tmpdir(), "fenceline-quickstart-"));
-  onTestFinished(() => rmSync(home, { recursive: true }));
-  writeFileSync(path.join(home, "worker.py"), listBlocks(page, "python").join(""));
-  const programs = [installCommand(home), clientPrograms(), path.dirname(python), process.env["PATH"]];
-  const open = (commands: string) =>
-    openTerminal(commands, home, { ...pythonEnvironment, HOME: home, PATH: programs.join(":") });
+  const files = { "worker.py": listBlocks(page, "python").join("") };
+  const { open } = prepareReader(files, pythonEnvironment, [path.dirname(python)]);
 
   await using server = open(start);
   await expect.poll(server.output, slowly).toContain("database URL");
@@ -39,9 +27,14 @@ test("the quickstart works as printed", { timeout: 300_000 }, async () => {
   expect(bob.exitCode()).toBeNull();
 });
 
-test("the README starts a worker with the quickstart's commands", () => {
-  const [start = "", work = ""] = listBlocks(page, "sh");
-  const readme = listBlocks("README.md", "sh").join("");
-  expect(readme).toContain(start.trim());
-  expect(readme).toContain(work);
+test("the TypeScript guide's worker reaches a rejected write", { timeout: 300_000 }, async () => {
+  const guide = "docs/guides/typescript.md";
+  const [program = ""] = listBlocks(guide, "js");
+  const worker = program
+    .replace('"fenceline"', JSON.stringify(import.meta.resolve("../../src/client/index.ts")))
+    .replace('"pg"', JSON.stringify(import.meta.resolve("pg")));
+  await expectGuideRejection(
+    guide,
+    prepareReader({ "worker.mjs": worker }, {}, [path.dirname(process.execPath)]),
+  );
 });

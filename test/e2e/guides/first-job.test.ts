@@ -1,8 +1,8 @@
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeAll, expect, inject, onTestFinished, test } from "vitest";
+import { installPythonPackages } from "../../../examples/demo/python.ts";
 import { releaseVersion } from "../../../src/api/release.ts";
-import { pythonEnvironment } from "../../applications/installed.ts";
 import { exec } from "../../harness/local-cluster/exec.ts";
 import { buildImage } from "../../harness/local-cluster/image.ts";
 import { writePythonImage } from "../../harness/local-cluster/images.ts";
@@ -33,12 +33,13 @@ const prepareReader = async () => {
   return { cwd, env };
 };
 
-/** Loads an image with psycopg and the quickstart's `worker.py`. */
+const pythonGuide = "docs/guides/python.md";
+
+/** Loads an image with the Python package, psycopg and the guide's `worker.py`. */
 const loadWorkerImage = async (name: string, directory: string) => {
   const worker = path.join(directory, "worker.py");
-  writeFileSync(worker, listBlocks("docs/getting-started/quickstart.md", "python").join(""));
-  const packages = ["psycopg", "psycopg_binary", "psycopg_binary.libs", "typing_extensions.py"];
-  const sources = packages.map((entry) => path.join(pythonEnvironment.PYTHONPATH, entry));
+  writeFileSync(worker, listBlocks(pythonGuide, "python")[0] ?? "");
+  const sources = (await installPythonPackages("langgraph")).map((packages) => `${packages}/.`);
   const archive = path.join(directory, "worker.tar");
   await writePythonImage(archive, name, [worker, ...sources]);
   await Promise.all(lab.nodes.map((node) => node.load(archive)));
@@ -63,22 +64,30 @@ test("the first-job tutorial works as printed", { timeout: 400_000 }, async () =
   expect(output.join("")).toContain("stale_fencing_token");
 });
 
-test("the README's CronJob fences the quickstart's Python worker", { timeout: 400_000 }, async () => {
-  // Other files use the namespace `shop`.
-  const commands = readShellBlock("README.md", "helm upgrade").replaceAll("shop", "readme");
-  const kubectl = (...args: string[]) => lab.kubectl(["-n", "readme", ...args]);
+test("the Python guide's worker reaches a rejected write in pods", { timeout: 400_000 }, async () => {
+  const kubectl = (...args: string[]) => lab.kubectl(["-n", "guide", ...args]);
   onTestFinished(async () => {
-    await kubectl("delete", "namespace", "readme", "--wait=false", "--ignore-not-found");
+    await kubectl("delete", "namespace", "guide", "--wait=false", "--ignore-not-found");
   });
   const { cwd, env } = await prepareReader();
-  const image = "localhost/readme-worker:1";
+  const image = "localhost/guide-worker:1";
   await loadWorkerImage(image, env.HOME);
   await using server = await startReachable(inject("postgres"));
-  const url = `postgres://postgres@${sandboxAddress}:${server.port}/postgres?sslmode=disable`;
-  const psql = (sql: string) => exec("psql", [url, "-Atc", sql], { env });
-  await psql("create table orders (packed_by text); insert into orders values (null)");
+  const host = `${sandboxAddress}:${server.port}`;
+  const url = `postgres://postgres@${host}/postgres?sslmode=disable`;
+  const table = /create table accounts[^"]+/.exec(readShellBlock(pythonGuide, "create table"))?.[0] ?? "";
+  await exec("psql", [url, "-c", table], { env });
 
-  const reader = { ...env, IMAGE: image, FENCELINE_DATABASE_URL: url };
-  await withRelease(lab, () => runMarkdownCommands(commands, reader, cwd));
-  await expect.poll(() => psql("table orders"), { timeout: 120_000, interval: 500 }).toBe("nightly\n");
+  const follow = async (text: string) => {
+    // Other files use the namespace `shop`.
+    const block = readShellBlock(pythonGuide, text).replaceAll("shop", "guide");
+    const reader = { ...env, IMAGE: image, FENCELINE_DATABASE_URL: url };
+    return (await runMarkdownCommands(block.replace("postgres.tutorial.svc", host), reader, cwd)).join("");
+  };
+  await follow("fenceline init");
+  await follow("kind: Deployment");
+  // The guide says to repeat this step if a renewal detects the loss before a write does.
+  await expect
+    .poll(() => follow("fenceline release"), { timeout: 120_000, interval: 1000 })
+    .toContain("lost: stale_fencing_token");
 });

@@ -1,5 +1,10 @@
+import { symlinkSync } from "node:fs";
+import path from "node:path";
 import { expect, test } from "vitest";
 import { examples } from "../../../examples/demo/catalog.ts";
+import { javaClassPath, javaFlags } from "../../../examples/demo/java.ts";
+import { expectGuideRejection, prepareReader } from "../../support/cli/reader.ts";
+import { listBlocks } from "../../support/markdown-commands.ts";
 import { describeJavaPackage } from "../java/suite.ts";
 import { isLongRun, prepareMatrix, runReadmeCommand, timeout } from "./matrix.ts";
 
@@ -27,6 +32,16 @@ test.for(cases)("keeps the newer stock when %s", ([, read]) => {
 
 // In this file, because two Maven processes cannot safely share the repository with the installed package.
 describeJavaPackage();
+
+test("the Java guide's worker reaches a rejected write", { timeout }, async () => {
+  const page = "docs/guides/java.md";
+  const [program = ""] = listBlocks(page, "java");
+  const reader = prepareReader({ "Worker.java": program }, { JDK_JAVA_OPTIONS: javaFlags.join(" ") });
+  for (const jar of javaClassPath().split(path.delimiter))
+    if (/(fenceline|postgresql)-[^/]+\.jar$/.test(jar))
+      symlinkSync(jar, path.join(reader.home, path.basename(jar)));
+  await expectGuideRejection(page, reader);
+});
 
 if (isLongRun)
   test("the README's command shows the damage without Fenceline and none with it", { timeout }, async () => {

@@ -1,9 +1,11 @@
-/** Static checks of the Python code, and the guide's test. */
+/** Static checks of the Python code, and the programs of the README and the guide. */
 import { mkdtemp, readFile, symlink, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { expect, inject, test } from "vitest";
-import { pythonVariables } from "../../../examples/demo/python.ts";
+import { python, pythonVariables } from "../../../examples/demo/python.ts";
 import { root } from "../../harness/runner/levels.ts";
+import { expectGuideRejection, expectLines, prepareReader, slowly } from "../../support/cli/reader.ts";
+import { listBlocks } from "../../support/markdown-commands.ts";
 import { isLongRun } from "../examples/matrix.ts";
 import { pytest, runPython, timeout } from "./suite.ts";
 
@@ -37,4 +39,50 @@ test("the guide's test passes with the default fixture, outside the checkout", {
   await symlink(path.join(root, "bin/fenceline.js"), path.join(directory, "fenceline"));
   const PATH = [directory, path.dirname(process.execPath), process.env["PATH"]].join(path.delimiter);
   expect(await runPython([...pytest, directory], { PATH })).toMatch(/^1 passed/m);
+});
+
+const page = "docs/guides/python.md";
+const findBlock = (language: string, text: string) =>
+  listBlocks(page, language).find((block) => block.includes(text)) ?? "";
+
+const preparePythonReader = async (files: Record<string, string>) =>
+  prepareReader(
+    files,
+    await pythonVariables("langgraph"),
+    path.isAbsolute(python) ? [path.dirname(python)] : [],
+  );
+
+test("the README's program reaches a rejected write", { timeout }, async () => {
+  const { open } = await preparePythonReader({ "stale.py": listBlocks("README.md", "python").join("") });
+  const [, install = "", run = ""] = listBlocks("README.md", "sh");
+  await using server = open(install.slice(install.indexOf("fenceline dev")));
+  await expectLines(server.output, "database URL");
+  await using program = open(run);
+  await expect.poll(program.exitCode, slowly).toBe(1);
+  await expectLines(program.output, "stale_fencing_token\nfenceline.LockLost");
+});
+
+test("the guide's worker reaches a rejected write", { timeout }, async () => {
+  await expectGuideRejection(
+    page,
+    await preparePythonReader({ "worker.py": findBlock("python", "while True") }),
+  );
+});
+
+test("the guide's worker reaches a rejected checkpoint with the LangGraph section's parts", {
+  timeout,
+}, async () => {
+  const reader = await preparePythonReader({
+    "worker.py": findBlock("python", "while True").replace(
+      /^RESOURCE[^]+?(?=^while)/m,
+      findBlock("python", "StateGraph"),
+    ),
+    "threads.yaml": findBlock("yaml", "checkpoints"),
+  });
+  await expectGuideRejection(page, reader, (commands) =>
+    commands
+      .replace("--postgres", "--postgres -f threads.yaml")
+      .replace(/^psql .*/m, findBlock("sh", "saver.setup").replace(/^pip .*/, ""))
+      .replaceAll("shop/accounts", "shop/threads"),
+  );
 });

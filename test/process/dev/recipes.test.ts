@@ -1,12 +1,13 @@
 /** Runs the example tests in docs/guides/testing.md. */
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { installCommand } from "../../support/cli/terminal.ts";
+import { readShellBlock, runMarkdownCommands } from "../../support/markdown-commands.ts";
 
 const run = promisify(execFile);
 const root = path.join(import.meta.dirname, "../../..");
@@ -40,24 +41,8 @@ it("TypeScript", { timeout }, async () => {
   expect(stdout).toMatch(/# pass 1\n# fail 0/);
 });
 
-it("Python", { timeout }, async () => {
-  writeFileSync(
-    path.join(directory, "test_worker.py"),
-    block("docs/guides/testing.md", "python", "unittest"),
-  );
-  const { stderr } = await run("python3", ["-m", "unittest", "test_worker"], { cwd: directory, env });
-  expect(stderr).toMatch(/Ran 1 test in [^]*\nOK\n/);
-});
-
-it("Go", { timeout }, async () => {
-  const module = path.join(directory, "go");
-  mkdirSync(module);
-  writeFileSync(path.join(module, "go.mod"), "module worker\n\ngo 1.24\n");
-  writeFileSync(path.join(module, "worker_test.go"), block("docs/guides/testing.md", "go", "testing"));
-  // Use the same flags as the test cluster build, to share Go's build cache.
-  const { stdout } = await run("go", ["test", "-v", "."], {
-    cwd: module,
-    env: { ...env, GOFLAGS: "-trimpath", CGO_ENABLED: "0" },
-  });
-  expect(stdout).toContain("--- PASS: TestPausedWorkerWritesNothing");
+it("the shell recipe keeps the successor's write", { timeout }, async () => {
+  const recipe = readShellBlock("docs/guides/testing.md", "FENCELINE_DEV");
+  const output = await runMarkdownCommands(recipe, { ...env, TMPDIR: directory }, directory);
+  expect(output.join("")).toMatch(/stale_fencing_token[^]+\nsuccessor\n/);
 });
