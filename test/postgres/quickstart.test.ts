@@ -1,7 +1,7 @@
 import path from "node:path";
 import { expect, test } from "vitest";
 import { python, pythonEnvironment } from "../applications/installed.ts";
-import { expectGuideRejection, expectLines, prepareReader, slowly } from "../support/cli/reader.ts";
+import { expectLines, followGuide, prepareReader, slowly } from "../support/cli/reader.ts";
 import { listBlocks } from "../support/markdown-commands.ts";
 
 const page = "docs/getting-started/quickstart.md";
@@ -33,8 +33,9 @@ test("the TypeScript guide's worker reaches a rejected write", { timeout: 300_00
   const worker = program
     .replace('"fenceline"', JSON.stringify(import.meta.resolve("../../src/client/index.ts")))
     .replace('"pg"', JSON.stringify(import.meta.resolve("pg")));
-  await expectGuideRejection(
+  const output = await followGuide(
     guide,
     prepareReader({ "worker.mjs": worker }, {}, [path.dirname(process.execPath)]),
   );
+  expect(output).toContain(listBlocks(guide, "text").join(""));
 });

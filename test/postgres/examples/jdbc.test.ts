@@ -3,7 +3,7 @@ import path from "node:path";
 import { expect, test } from "vitest";
 import { examples } from "../../../examples/demo/catalog.ts";
 import { javaClassPath, javaFlags } from "../../../examples/demo/java.ts";
-import { expectGuideRejection, prepareReader } from "../../support/cli/reader.ts";
+import { followGuide, prepareReader } from "../../support/cli/reader.ts";
 import { listBlocks } from "../../support/markdown-commands.ts";
 import { describeJavaPackage } from "../java/suite.ts";
 import { isLongRun, prepareMatrix, runReadmeCommand, timeout } from "./matrix.ts";
@@ -40,7 +40,8 @@ test("the Java guide's worker reaches a rejected write", { timeout }, async () =
   for (const jar of javaClassPath().split(path.delimiter))
     if (/(fenceline|postgresql)-[^/]+\.jar$/.test(jar))
       symlinkSync(jar, path.join(reader.home, path.basename(jar)));
-  await expectGuideRejection(page, reader);
+  const output = await followGuide(page, reader);
+  expect(output).toContain(listBlocks(page, "text").join(""));
 });
 
 if (isLongRun)

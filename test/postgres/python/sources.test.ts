@@ -4,7 +4,7 @@ import path from "node:path";
 import { expect, inject, test } from "vitest";
 import { python, pythonVariables } from "../../../examples/demo/python.ts";
 import { root } from "../../harness/runner/levels.ts";
-import { expectGuideRejection, expectLines, prepareReader, slowly } from "../../support/cli/reader.ts";
+import { expectLines, followGuide, prepareReader, slowly } from "../../support/cli/reader.ts";
 import { listBlocks } from "../../support/markdown-commands.ts";
 import { isLongRun } from "../examples/matrix.ts";
 import { pytest, runPython, timeout } from "./suite.ts";
@@ -63,10 +63,11 @@ test("the README's program reaches a rejected write", { timeout }, async () => {
 });
 
 test("the guide's worker reaches a rejected write", { timeout }, async () => {
-  await expectGuideRejection(
+  const output = await followGuide(
     page,
     await preparePythonReader({ "worker.py": findBlock("python", "while True") }),
   );
+  expect(output).toContain(listBlocks(page, "text").join(""));
 });
 
 test("the guide's worker reaches a rejected checkpoint with the LangGraph section's parts", {
@@ -79,10 +80,11 @@ test("the guide's worker reaches a rejected checkpoint with the LangGraph sectio
     ),
     "threads.yaml": findBlock("yaml", "checkpoints"),
   });
-  await expectGuideRejection(page, reader, (commands) =>
+  const output = await followGuide(page, reader, (commands) =>
     commands
       .replace("--postgres", "--postgres -f threads.yaml")
       .replace(/^psql .*/m, findBlock("sh", "saver.setup").replace(/^pip .*/, ""))
       .replaceAll("shop/accounts", "shop/threads"),
   );
+  expect(output).toContain(listBlocks(page, "text").join(""));
 });

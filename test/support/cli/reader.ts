@@ -28,21 +28,20 @@ export const prepareReader = (
 
 /**
  * Runs the first three `sh` blocks of a language guide, which start `dev`, run the worker and take its lock over. The
- * caller provides the packages, so only the last line of the first block runs.
+ * caller provides the packages, so only the last line of the first block runs. Returns the worker's output.
  */
-export const expectGuideRejection = async (
+export const followGuide = async (
   page: string,
   { open }: ReturnType<typeof prepareReader>,
   adapt = (commands: string) => commands,
-): Promise<void> => {
+): Promise<string> => {
   const [install = "", work = "", takeOver = ""] = listBlocks(page, "sh").map((block) => adapt(block));
-  const [acquired = "", rejected = ""] = listBlocks(page, "text").join("").split("\n");
-  expect(rejected).toContain("stale_fencing_token");
   await using server = open(install.trim().split("\n").at(-1) ?? "");
   await expectLines(server.output, "database URL");
   await using worker = open(work);
-  await expectLines(worker.output, acquired);
+  await expectLines(worker.output, "acquired");
   await using successor = open(takeOver);
   await expect.poll(successor.exitCode, slowly).toBe(0);
-  await expectLines(worker.output, rejected);
+  await expect.poll(worker.output, slowly).toMatch(/^lost:.*\n/m);
+  return worker.output();
 };
