@@ -31,7 +31,7 @@ const places: [files: string[], before: string][] = [
       "docs/{getting-started,guides,operations,reference,runbook}/*.md",
       "deploy/examples/**/*.yaml",
     ],
-    String.raw`/fenceline:|\bfenceline-(?:chart-)?|IMAGE_REPOSITORY\}:|name: fenceline, version: |${mavenArtifact}`,
+    String.raw`/fenceline:|\bfenceline-(?:chart-|docs-)?|IMAGE_REPOSITORY\}:|name: fenceline, version: |${mavenArtifact}`,
   ],
 ];
 
