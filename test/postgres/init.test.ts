@@ -140,6 +140,7 @@ test("--key-column generates a keyed resource and guards each row by its key", a
   const args = "init --resource shop/keyed --table customers --key-column id".split(" ");
   const { stdout } = await db.fenceline(...args, "--worker-role", db.jobRole, "--output-dir", directory);
   expect(stdout).toContain("fenceline.dev/key: KEY");
+  expect(stdout).toContain('fenceline.dev/on-demand: "keyed"');
   const resource = parseAllDocuments(readFileSync(path.join(directory, "resource.yaml"), "utf8")).at(-1);
   expect(resource?.toJS()).toMatchObject({
     spec: {

@@ -77,7 +77,13 @@ export const init = async (flags: InitFlags, deps: CliDeps): Promise<void> => {
     `  kubectl apply -f ${shellWord(directory)}`,
     "",
     `Add this to the pod template. Its containers need a command, and must connect as ${plan.workerRole}.`,
-    ...(plan.keyed ? ["Replace KEY with the pod's key, or use fenceline.dev/key-from instead."] : []),
+    ...(plan.keyed
+      ? [
+          "Replace KEY with the pod's key, or use fenceline.dev/key-from instead.",
+          "If the program locks a key for each job, as with the Python or Java package, replace all three annotations with",
+          `fenceline.dev/on-demand: "${plan.name}".`,
+        ]
+      : []),
     "",
     renderPodTemplate(plan, "libpq"),
     "A JDBC program ignores those variables, and would keep its old role. Use this instead; outside Spring Boot, replace",
