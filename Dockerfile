@@ -37,9 +37,13 @@ LABEL org.opencontainers.image.title="fenceline" \
 COPY --from=build /build/LICENSE /build/dist/THIRD-PARTY-NOTICES.txt /licenses/
 COPY --from=launcher /usr/local/go/LICENSE /licenses/GO-LICENSE
 WORKDIR /app
-COPY --from=build /build/package.json ./
+COPY --from=build /build/package.json /build/CHANGELOG.md ./
 COPY --from=build /build/bin ./bin
 COPY --from=build /build/dist ./dist
+# The manual, for `fenceline docs`.
+COPY --from=build /build/docs ./docs
+COPY --from=build /build/examples ./examples
+COPY --from=build /build/charts ./charts
 COPY --from=launcher /build/launcher ./launcher
 ENV NODE_ENV=production
 USER 65532:65532

@@ -117,11 +117,7 @@ const bundle = (entries: string[], ...plugins: Plugin[]): RolldownOptions => ({
   transform: { target: "node22" },
   // Most of client-node is generated classes that Fenceline does not use.
   treeshake: { moduleSideEffects: [{ test: /[\\/]@kubernetes[\\/]client-node[\\/]/, sideEffects: false }] },
-  plugins: [
-    embedFiles("src/postgres/sql-file.ts", "src/postgres", ".sql"),
-    embedFiles("src/cli/commands/runbook/runbook.ts", "docs/runbook", ".md"),
-    ...plugins,
-  ],
+  plugins: [embedFiles("src/postgres/sql-file.ts", "src/postgres", ".sql"), ...plugins],
 });
 
 const chunkFileNames = "shared/[name]-[hash].js";

@@ -181,8 +181,8 @@ prometheusRule:
   enabled: false
   # Labels that your Prometheus selects this object by.
   labels: {}
-  # URL of your copy of `docs/runbook`, for links in alerts. If empty, alerts name the command that prints the
-  # page.
+  # URL of your copy of the npm package's `docs/runbook` directory, for links in alerts. If empty, alerts name
+  # the command that prints the page.
   runbookUrl: ""
 
 dashboard:

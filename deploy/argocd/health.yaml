@@ -1,4 +1,4 @@
-# Argo CD health checks for Fenceline. This is a patch, not a whole ConfigMap. See docs/guides/gitops.md.
+# Argo CD health checks for Fenceline. This is a patch, not a whole ConfigMap. See fenceline docs guides/gitops.
 #
 #   kubectl patch configmap argocd-cm -n argocd --type=merge --patch-file health.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# A Job that publishes a report to a bucket. First set up the bucket and the two Secrets (docs/guides/s3.md), and
+# A Job that publishes a report to a bucket. First set up the bucket and the two Secrets (see fenceline docs guides/s3), and
 # replace the endpoint, bucket and Fenceline image with yours.
 apiVersion: fenceline.dev/v1alpha1
 kind: FencedResource

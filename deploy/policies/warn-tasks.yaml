@@ -24,7 +24,7 @@ spec:
     - expression: has(object.spec.onInterruptedExit) || oldObject != null && object.spec == oldObject.spec
       message: "spec.onInterruptedExit is not set: if the application exits 0 after an eviction, the task succeeds even though its work may be unfinished. Set it to Succeed, Retry or Reconcile"
     - expression: "!has(object.spec.jobTemplate) || object.metadata.?annotations[?'helm.sh/hook'].orValue('') == '' || oldObject != null"
-      message: "Helm waits only for hooks that are Jobs or Pods, so a failure of this FencedTask does not stop a Helm release: run the work in a hook Job (docs/guides/gitops.md#hooks)"
+      message: "Helm waits only for hooks that are Jobs or Pods, so a failure of this FencedTask does not stop a Helm release: run the work in a hook Job (see fenceline docs guides/gitops#hooks)"
     - expression: "!has(object.spec.ttlSecondsAfterFinished) || !(object.metadata.?annotations.orValue({}).all(key, !key.endsWith('/hook')) && (object.metadata.?annotations[?'meta.helm.sh/release-name'].orValue('') != '' || object.metadata.?annotations[?'argocd.argoproj.io/tracking-id'].orValue('') != '' || object.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue())) || oldObject != null && object.spec == oldObject.spec"
       message: "spec.ttlSecondsAfterFinished deletes this FencedTask: Helm, Flux or Argo CD can then time out waiting for it, or create it again and repeat its work. Remove the field"
 ---

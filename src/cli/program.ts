@@ -4,6 +4,7 @@ import { controllerCommand } from "./commands/controller/command.ts";
 import { crdsCommand } from "./commands/crds/command.ts";
 import { describeCommand } from "./commands/describe/command.ts";
 import { devCommand } from "./commands/dev/command.ts";
+import { docsCommand } from "./commands/docs/command.ts";
 import { doctorCommand } from "./commands/doctor/command.ts";
 import { effectsCommand } from "./commands/effects/command.ts";
 import { execCommand } from "./commands/exec/command.ts";
@@ -38,7 +39,7 @@ export const commandGroups: Readonly<Record<string, readonly CommandDefinition[]
   "Recovery commands:": [releaseCommand, tasksCommand, effectsCommand],
   "Boundary commands:": [guardCommand, s3Command, objectsCommand],
   "Installation and server commands:": [crdsCommand, controllerCommand, gatewayCommand, agentCommand],
-  "Other commands:": [completionCommand, versionCommand],
+  "Other commands:": [docsCommand, completionCommand, versionCommand],
 };
 
 /** The help of a command shows the examples that start with it. `fenceline --help` shows the first five. */
@@ -67,5 +68,7 @@ export const examples = [
   "s3 publish ./out",
   "s3 fetch shop/reports ./reports --watch",
   "objects unguard shop/deploys --reason 'manual rollback'",
+  "docs getting-started/quickstart",
+  "docs guides/gitops#hooks",
   "completion bash",
 ];

@@ -79,7 +79,7 @@ const parseSpec = <T extends { spec: object }>(
 const checkProfile = ({ boundary }: FencedResource["spec"], profiles: CustomProfiles): void => {
   if (boundary.gateway !== undefined && resolveProfile(boundary.gateway, profiles) === undefined)
     throw new Error(
-      `unknown profile ${boundary.gateway.profile}: define it with --profiles, or see docs/reference/gateway-profiles.md`,
+      `unknown profile ${boundary.gateway.profile}: define it with --profiles, or see fenceline docs reference/gateway-profiles`,
     );
 };
 

@@ -80,7 +80,7 @@ export const makeAdmission = (deps: AdmissionDeps): Admission => {
     if (profile === undefined)
       throw rejection(
         "not_ready",
-        `${resource} uses the unknown gateway profile ${spec.profile}: see docs/reference/gateway-profiles.md`,
+        `${resource} uses the unknown gateway profile ${spec.profile}: see fenceline docs reference/gateway-profiles`,
       );
     return {
       resource,

@@ -16,7 +16,8 @@ const isGuardSqlstate = (sqlstate: string): sqlstate is keyof typeof guardErrorC
 const advice: Record<LedgerRejection["code"], string> = {
   stale_fencing_token: "a higher token was granted: stop, and do not retry with this token",
   missing_fencing_token: "send the token that you were granted",
-  unknown_resource: "the resource is not registered in the ledger's database: see docs/guides/gateway.md",
+  unknown_resource:
+    "the resource is not registered in the ledger's database: see fenceline docs guides/gateway",
   token_never_issued:
     "this token was never granted: read the token from the current grant, and send its key, if any, in Fenceline-Key",
   issuer_mismatch: "another cluster issues the tokens of this resource",

@@ -187,7 +187,7 @@ const taskWarningPolicy = (): Policy => ({
     {
       expression: `!has(object.spec.jobTemplate) || ${annotationValue("object", "helm.sh/hook")} == '' || oldObject != null`,
       message:
-        "Helm waits only for hooks that are Jobs or Pods, so a failure of this FencedTask does not stop a Helm release: run the work in a hook Job (docs/guides/gitops.md#hooks)",
+        "Helm waits only for hooks that are Jobs or Pods, so a failure of this FencedTask does not stop a Helm release: run the work in a hook Job (see fenceline docs guides/gitops#hooks)",
     },
     {
       expression: `!has(object.spec.ttlSecondsAfterFinished) || !(${isManaged}) || oldObject != null && ${same("spec")}`,

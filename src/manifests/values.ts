@@ -235,7 +235,7 @@ export const chartValues = z.strictObject({
         .string()
         .regex(/^(https?:\/\/\S+)?$/)
         .describe(
-          "URL of your copy of `docs/runbook`, for links in alerts. If empty, alerts name the command that prints the page.",
+          "URL of your copy of the npm package's `docs/runbook` directory, for links in alerts. If empty, alerts name the command that prints the page.",
         ),
     })
     .partial()

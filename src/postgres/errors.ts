@@ -48,7 +48,7 @@ const known: Record<string, string> = {
   "42883": "the schema fenceline is missing or older: run fenceline guard install",
   "42P06":
     "the schema fenceline is owned by another role: rename it or drop it first, or, if it is a restored guard, install as the role that restored it",
-  "42501": "permission denied: grant the database role that docs/operations/postgresql.md names",
+  "42501": "permission denied: grant the required database role (see fenceline docs operations/postgresql)",
   "42704": "a role of the guard is missing on this server: run fenceline guard install",
   "42809": "only an ordinary table without a parent, or the root of a partitioned table, can be guarded",
   "25006": readOnlyMessage,

@@ -1,5 +1,5 @@
 # A pod that follows the publications of ../s3.yaml. It needs no lease and no access to the Kubernetes API. First create
-# the Secret (docs/guides/s3.md), and replace the endpoint, bucket and Fenceline image with yours.
+# the Secret (see fenceline docs guides/s3), and replace the endpoint, bucket and Fenceline image with yours.
 apiVersion: v1
 kind: Pod
 metadata: { name: reader, namespace: shop }

@@ -1,5 +1,5 @@
 # A Deployment and a ConfigMap that only the holder of `shop/deploy` can change: kubectl apply -f guarded-objects.yaml
-# Requires the chart value guardedKinds.shop={configmaps,deployments.apps}. See docs/guides/kubernetes-objects.md.
+# Requires the chart value guardedKinds.shop={configmaps,deployments.apps}. See fenceline docs guides/kubernetes-objects.
 apiVersion: v1
 kind: Namespace
 metadata: { name: shop }

@@ -1,4 +1,4 @@
-# A release that continues only after its migration has succeeded. See docs/guides/gitops.md#hooks.
+# A release that continues only after its migration has succeeded. See fenceline docs guides/gitops#hooks.
 #
 #   helm upgrade --install shop . -n shop --create-namespace
 apiVersion: v2

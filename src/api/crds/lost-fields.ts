@@ -85,4 +85,4 @@ export const selectBlockingFields = (fields: readonly string[] = []): readonly s
 
 /** The cause and the fix, for conditions, events and errors. */
 export const describeLostFields = (fields: readonly string[]): string =>
-  `an older CRD, as after helm rollback, removed ${fields.join(", ")}: apply the original manifest again (docs/operations/upgrade.md#lost-fields)`;
+  `an older CRD, as after helm rollback, removed ${fields.join(", ")}: apply the original manifest again (see fenceline docs releases/0.2.0#lost-fields)`;

@@ -16,6 +16,6 @@ export const gatewayDefinition: BoundaryDefinition = {
   }),
   hasLedger: true,
   metricLabel: undefined,
-  installHint: "install the schema in the ledger's database, as docs/guides/gateway.md describes",
+  installHint: "install the schema in the ledger's database (see fenceline docs guides/gateway)",
   installCommand: () => undefined,
 };

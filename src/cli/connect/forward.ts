@@ -69,7 +69,7 @@ export const throughCluster = async (
     if (!(error instanceof KubeError) || error.code !== "forbidden") throw error;
     throw new CliError(
       "failed",
-      `${error.message}; ask an administrator for the fenceline-operator roles (docs/reference/cli.md), or set --server, in a pod https://${service}.${home}.svc:8443`,
+      `${error.message}; ask an administrator for the fenceline-operator roles (see fenceline docs reference/cli), or set --server, in a pod https://${service}.${home}.svc:8443`,
     );
   });
   return {

@@ -83,8 +83,8 @@ wanted (nspname, relname, key_column) as (select t.* from json_to_recordset(:'ta
 select kind, door, state, "closeWith", case
     when kind = 'owner' and "closeWith" like 'revoke trigger on %' then 'that role can no longer create triggers on the table'
     when kind = 'owner' and "closeWith" like 'alter schema %' then 'the worker can no longer alter or drop the schema'
-    when kind = 'owner' and "closeWith" like 'revoke %' then 'the worker loses all privileges of that role: grant it the table privileges that it needs, and run migrations with another login role (docs/guides/migrations.md)'
-    when kind = 'owner' then 'the worker can no longer alter the table: migrations need another login role, which owns it and has fenceline_migrator (docs/guides/migrations.md)'
+    when kind = 'owner' and "closeWith" like 'revoke %' then 'the worker loses all privileges of that role: grant it the table privileges that it needs, and run migrations with another login role (see fenceline docs guides/migrations)'
+    when kind = 'owner' then 'the worker can no longer alter the table: migrations need another login role, which owns it and has fenceline_migrator (see fenceline docs guides/migrations)'
     when "closeWith" like 'revoke all on all tables %' then 'the worker can no longer dump the whole database: run pg_dump as a separate role that has pg_read_all_data'
     when kind = 'role' then 'the worker loses these privileges: use another login role for work that needs them'
     when kind = 'rule' then 'statements that rely on the rule write to the table itself'

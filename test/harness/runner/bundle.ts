@@ -10,7 +10,7 @@ export const buildBundle = (): string => {
   process.on("exit", () => rmSync(copy, { recursive: true }));
   const options = ["--config", "--environment", "ESM_ONLY:1", "--dir", path.join(copy, "dist")];
   execFileSync(process.execPath, ["node_modules/rolldown/bin/cli.mjs", ...options], { cwd: root });
-  for (const entry of ["bin", "package.json"])
+  for (const entry of ["bin", "docs", "package.json"])
     cpSync(path.join(root, entry), path.join(copy, entry), { recursive: true });
   return path.join(copy, "bin/fenceline.js");
 };

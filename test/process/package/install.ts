@@ -1,5 +1,6 @@
 /** Builds and installs the package outside the checkout. */
 import { execFile } from "node:child_process";
+import { globSync } from "node:fs";
 import { cp, mkdir, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -20,7 +21,9 @@ export const copySource = async (directory: string): Promise<string> => {
     "bin",
     "crds",
     "openapi",
-    "docs/runbook",
+    "docs",
+    "CHANGELOG.md",
+    ...globSync(["{charts,examples}/*/README.md", "examples/README.md"], { cwd: root }),
     "src",
     "test/tools/package.json",
     ".gitignore",

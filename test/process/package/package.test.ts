@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { listPages, readPage } from "../../../src/cli/manual.ts";
+import { listCitedPages } from "../../support/citations.ts";
 import { definitionFiles } from "../../../src/manifests/manifests.ts";
 import { releaseVersion } from "../../../src/api/release.ts";
 import {
@@ -195,6 +197,15 @@ test("rejects a paused worker", async () => {
     expect((await fenceline("runbook", "FL007")).stdout).toContain(
       "# FencelineMetricsMissing\n\n## Meaning\n",
     );
+  });
+
+  it("lists every page of the manual", async () => {
+    const { stdout } = await fenceline("docs");
+    expect(stdout.match(/^\S+/gm)).toEqual(["PAGE", ...listPages().map(([name]) => name)]);
+  });
+
+  it.each(listCitedPages())("prints the cited page %s", async (reference) => {
+    expect((await fenceline("docs", reference)).stdout).toBe(readPage(reference));
   });
 
   it("rejects a stale write in the test kit", async () => {

@@ -10,10 +10,12 @@ import { controllerConfig } from "../../../src/api/config/controller.ts";
 import { conditionReasons } from "../../../src/api/names.ts";
 import { checkList } from "../../../src/api/doctor-checks.ts";
 import { runbook } from "../../../src/cli/commands/runbook/runbook.ts";
+import { readPage, toAnchor } from "../../../src/cli/manual.ts";
 import { alertList, alertRules } from "../../../src/manifests/alerts.ts";
 import { dashboard } from "../../../src/manifests/dashboard.ts";
 import { makeGatewayMetrics, makeMetrics } from "../../../src/runtime/metrics.ts";
 import { makeProcessMetrics } from "../../../src/runtime/process-metrics.ts";
+import { listCitedPages, readShippedTexts } from "../../support/citations.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
 const docs = path.join(root, "docs");
@@ -24,13 +26,25 @@ test("the controller accepts the documented example configuration", () => {
   expect(controllerConfig.parse(parse(example))).toMatchObject({ watchNamespaces: ["shop", "depot"] });
 });
 
-test("every page referenced by a message or manifest exists", () => {
+test("every page referenced by a comment exists", () => {
   const files = globSync(["src/**/*.ts", "charts/**/*.{yaml,txt,tpl}", "deploy/**/*.yaml"], { cwd: root });
   const named = files.flatMap((file) =>
     [...readFileSync(path.join(root, file), "utf8").matchAll(/\bdocs\/[\w/-]+\.md\b/g)].map(([page]) => page),
   );
   expect(named).not.toEqual([]);
   expect(named.filter((page) => !existsSync(path.join(root, page)))).toEqual([]);
+});
+
+test.each(listCitedPages())("fenceline docs %s, which a message cites, prints", (reference) => {
+  expect(readPage(reference)).toMatch(/^#+ /);
+});
+
+test("no message cites a page by its path, which a user without a checkout cannot open", () => {
+  const lines = readShippedTexts().flatMap((text) => text.split("\n"));
+  const comment = /^\s*(\/?\*|\/\/|--)/;
+  expect(lines.filter((line) => /(?<![\w/])docs\/[\w/.-]+\.md/.test(line) && !comment.test(line))).toEqual(
+    [],
+  );
 });
 
 test("no guide watches several kinds at once, which kubectl rejects", () => {
@@ -116,13 +130,6 @@ test("every referenced doctor code is defined and has a runbook entry", () => {
   expect(() => runbook("FL1", undefined)).toThrow("runbook page FL1 not found: run fenceline runbook");
 });
 
-/** GitHub's anchor for a heading. */
-const anchorOf = (heading: string): string =>
-  heading
-    .toLowerCase()
-    .replaceAll(/[^\p{L}\p{N} _-]/gu, "")
-    .replaceAll(" ", "-");
-
 test("every relative link in the docs resolves", () => {
   const files = globSync(["*.md", "{docs,test,deploy,charts,examples}/**/*.md"], {
     cwd: root,
@@ -135,7 +142,7 @@ test("every relative link in the docs resolves", () => {
         if (!existsSync(target)) return true;
         if (anchor === "") return false;
         const headings = readFileSync(target, "utf8").matchAll(/^#+ (.+)$/gm);
-        return ![...headings].some(([, heading = ""]) => anchorOf(heading) === anchor);
+        return ![...headings].some(([, heading = ""]) => toAnchor(heading) === anchor);
       })
       .map(([link]) => `${file}: ${link}`),
   );

@@ -4,7 +4,7 @@ import { CliError } from "../../errors.ts";
 /** `src/main.ts` starts the agent without loading the CLI, so this definition only provides help and usage errors. */
 export const agentCommand: CommandDefinition = {
   name: "agent",
-  description: "run the sidecar that holds a pod's leases; see docs/reference/agent-api.md",
+  description: "run the sidecar that holds a pod's leases; see fenceline docs reference/agent-api",
   declare(command) {
     command
       .argument(

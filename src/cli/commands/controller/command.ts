@@ -5,7 +5,7 @@ export const controllerCommand: CommandDefinition = {
   description: "run the coordinator and controller",
   declare(command, { deps }) {
     command
-      .requiredOption("--config <file>", "configuration file; see docs/reference/configuration.md")
+      .requiredOption("--config <file>", "configuration file; see fenceline docs reference/configuration")
       .action(({ config }: { config: string }) => deps.controller({ config }));
   },
 };

@@ -101,7 +101,7 @@ const haveSameRevision = (...builds: [Build, Build]): boolean => {
 const formatHint = ({ restore }: Installation, action: string, value: string): string =>
   restore.startsWith("helm ")
     ? `run ${restore} --set image.repository=,image.tag=,image.digest= to use the release's image, or ${action} and set ${value}`
-    : `install a release, or ${action} and install with that image: docs/getting-started/installation.md`;
+    : `install a release, or ${action} and install with that image (see fenceline docs getting-started/installation)`;
 
 const checkReplica = (
   { name, image, waiting, build }: Replica,
@@ -134,7 +134,7 @@ const checkReplica = (
             `build ${version} and push it under a new tag`,
             "image.tag=TAG,image.digest=",
           )
-        : "install the chart and the image of one version, which also replaces the CRDs: docs/operations/upgrade.md",
+        : "install the chart and the image of one version, which also replaces the CRDs (see fenceline docs operations/upgrade)",
     ),
   ];
 };

@@ -36,7 +36,7 @@ export const checkInstalledVersion = (own: string, { version }: Installation): C
     : [
         warning(
           `the CLI has version ${own}, but the installation has ${version}: the other checks compare it with ${own}`,
-          "upgrade the older one: docs/operations/upgrade.md",
+          "upgrade the older one (see fenceline docs operations/upgrade)",
         ),
       ];
 };
@@ -311,7 +311,7 @@ export const checkDryRunPod = (
         `the API server cannot reach the webhook (${cutOff}) and rejects all pods labeled for injection: a firewall between the control plane and nodes often allows only port 10250`,
         isHelm
           ? `${restore} --set port=10250`
-          : "set port: 10250 in the chart, or open 8443: docs/getting-started/installation.md",
+          : "set port: 10250 in the chart, or open 8443 (see fenceline docs getting-started/installation)",
       ),
     ];
   const what = `pods labeled for injection are rejected in ${namespace}: ${rejection}`;
@@ -322,7 +322,7 @@ export const checkDryRunPod = (
         what,
         isHelm
           ? `${restore} --set openshift=true`
-          : "set openshift: true in the chart: docs/getting-started/installation.md",
+          : "set openshift: true in the chart (see fenceline docs getting-started/installation)",
       ),
     ];
   throw new InconclusiveCheckError(`the dry-run pod was rejected in ${namespace}: ${rejection}`);

@@ -5,7 +5,7 @@ export const gatewayCommand: CommandDefinition = {
   description: "run the gateway for services that cannot check fencing tokens",
   declare(command, { deps }) {
     command
-      .requiredOption("--config <file>", "configuration file; see docs/reference/gateway.md")
+      .requiredOption("--config <file>", "configuration file; see fenceline docs reference/gateway")
       .action(({ config }: { config: string }) => deps.gateway({ config }));
   },
 };

@@ -1,16 +1,9 @@
 /** `fenceline runbook`: prints the meaning, impact and fix of an alert, condition or event. */
-import { readFileSync } from "node:fs";
 import { checkList } from "../../../api/doctor-checks.ts";
 import { alertList } from "../../../manifests/alerts.ts";
 import { CliError } from "../../errors.ts";
+import { readPage } from "../../manual.ts";
 import { columns } from "../../output/text.ts";
-
-/** The build inlines the pages here: see rolldown.config.ts. */
-const readPage = (name: string): string =>
-  readFileSync(new URL(`../../../../docs/runbook/${name}.md`, import.meta.url), "utf8");
-
-/** Rewrites relative links as paths from the repository root. */
-const renderPage = (alert: string): string => readPage(alert).replaceAll("](../", "](docs/");
 
 const index = (width: number | undefined): string =>
   columns(
@@ -44,6 +37,6 @@ export const runbook = (word: string | undefined, width: number | undefined): st
       : [
           `${check[0]} passes when ${check[1].title}.\nfenceline doctor runs this check and suggests a fix if it fails.\n`,
         ]),
-    ...alerts.map(([name]) => renderPage(name)),
+    ...alerts.map(([name]) => readPage(`runbook/${name}`)),
   ].join("\n");
 };

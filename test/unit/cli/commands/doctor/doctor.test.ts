@@ -89,7 +89,7 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
       ),
     "FL015",
     "the API server cannot reach the webhook (context deadline exceeded)",
-    "set port: 10250 in the chart, or open 8443: docs/getting-started/installation.md",
+    "set port: 10250 in the chart, or open 8443 (see fenceline docs getting-started/installation)",
   ],
   [
     "a worker without a Role",
