@@ -159,11 +159,21 @@ export default defineConfig({
       },
     },
     ...directories.map(importRules),
-    { files: ["*.config.ts"], rules: { "import/no-default-export": "off" } },
+    {
+      files: ["*.config.ts", "site/.vitepress/**", "site/source/*"],
+      rules: { "import/no-default-export": "off" },
+    },
     // Allow helpers inside the describe block that uses them.
     { files: ["**/*.test.ts"], rules: { "unicorn/consistent-function-scoping": "off" } },
     {
-      files: ["test/**", "deploy/**", "examples/**", "src/main.ts", "src/manifests/generate.ts"],
+      files: [
+        "test/**",
+        "deploy/**",
+        "examples/**",
+        "site/main.ts",
+        "src/main.ts",
+        "src/manifests/generate.ts",
+      ],
       rules: { "no-console": "off" },
     },
   ],

@@ -9,7 +9,7 @@ updates:
       compatible: { update-types: [minor, patch] }
 
   - package-ecosystem: npm
-    directories: [/test/applications, /test/postgres/libraries, /test/sdk]
+    directories: [/site, /test/applications, /test/postgres/libraries, /test/sdk]
     schedule: { interval: monthly }
     commit-message: { prefix: test }
     groups:

@@ -28,6 +28,7 @@ export interface Level {
 
 /** The type checker and the linter also need these packages. */
 export const databaseLibraries = "test/postgres/libraries";
+export const site = "site";
 const applications = "test/applications";
 
 /** The examples run on the interpreter that the levels declare as a prerequisite. */
@@ -42,6 +43,7 @@ export const levels: readonly Level[] = [
   { name: "contract", isFast: true, vitest: { isolate: false } },
   {
     name: "process",
+    packages: [site],
     usesBundle: true,
     // A memory measurement, the runner's own test, and an installation from a git URL. The tarball test covers the same
     // build.

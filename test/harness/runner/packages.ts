@@ -1,4 +1,4 @@
-/** Installs the third-party packages that tests use. */
+/** Installs the third-party packages that tests and the site use. */
 import { existsSync, globSync, statSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -9,7 +9,7 @@ import { root } from "./levels.ts";
 const modifiedMs = (file: string): number => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
 /**
- * Installs the npm and Python packages and builds the Go programs of a test directory, unless they are up to date. They
+ * Installs the npm and Python packages and builds the Go programs of a directory, unless they are up to date. They
  * are kept out of the root package so that the demo does not wait for them. Returns false after printing why it failed.
  */
 export const installPackages = async (directory: string, env: NodeJS.ProcessEnv): Promise<boolean> => {

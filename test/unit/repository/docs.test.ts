@@ -4,6 +4,8 @@ import path from "node:path";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
 import { allowedImports } from "../../../oxlint.config.ts";
+import { toRoute } from "../../../site/routes.ts";
+import { parseSidebar } from "../../../site/sidebar.ts";
 import { metricsText } from "../../../src/agent/probes.ts";
 import { agentEnv, probeVariable } from "../../../src/api/config/agent.ts";
 import { controllerConfig } from "../../../src/api/config/controller.ts";
@@ -149,11 +151,13 @@ test("every relative link in the docs resolves", () => {
   expect(broken).toEqual([]);
 });
 
-test("docs/README.md links to every user page", () => {
-  const index = readFileSync(path.join(docs, "README.md"), "utf8");
-  const pages = globSync("{getting-started,concepts,guides,operations,reference}/*.md", { cwd: docs });
+test("the sidebar, which comes from docs/contents.md, has every user page", () => {
+  const sidebar = JSON.stringify(parseSidebar(readFileSync(path.join(docs, "contents.md"), "utf8")));
+  const pages = globSync("{getting-started,concepts,guides,operations,reference,releases}/*.md", {
+    cwd: docs,
+  });
   expect(pages).not.toEqual([]);
-  expect(pages.filter((page) => !index.includes(`](${page})`))).toEqual([]);
+  expect(pages.filter((page) => !sidebar.includes(`"/${toRoute(page)}.html"`))).toEqual([]);
 });
 
 test("docs/development/architecture.md lists each src directory and its allowed imports", () => {

@@ -1,0 +1,28 @@
+/** The arguments of `npm run docs:build`. */
+import { existsSync, readdirSync } from "node:fs";
+import path from "node:path";
+import { parseArgs } from "node:util";
+
+/**
+ * @param cwd The directory that a relative `--out` starts from.
+ * @throws Error if an argument is invalid, or if the build would delete files other than an earlier site.
+ */
+export const parseOptions = (args: string[], cwd: string): { outDir: string; base: string } => {
+  const { out, base = "/" } = parseArgs({
+    args,
+    options: { out: { type: "string" }, base: { type: "string" } },
+  }).values;
+  if (!/^\/([\w.~-]+\/)*$/.test(base))
+    throw new Error(
+      `invalid --base ${base}: use a path that starts and ends with a slash, such as /fenceline/`,
+    );
+  if (out === undefined) return { outDir: path.join(import.meta.dirname, "dist"), base };
+  const outDir = path.resolve(cwd, out);
+  const entries = existsSync(outDir) ? readdirSync(outDir) : [];
+  // VitePress writes hashmap.json into every site.
+  if (entries.length > 0 && !entries.includes("hashmap.json"))
+    throw new Error(
+      `cannot build into ${outDir}, whose files would be deleted: use an empty or new directory`,
+    );
+  return { outDir, base };
+};
