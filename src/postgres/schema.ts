@@ -323,6 +323,8 @@ export const removeSchema = (database: Database, { keepRoles = false } = {}): Pr
         for (const row of await session(tablesToLock(mayDrop)))
           await take(tableLock(z.string().parse(row["name"]), "access exclusive"));
         if (!mayDrop) return releaseTables(session, where);
+        // Another session can have created an object while this one waited for the locks.
+        await assertNothingForeign(session, where);
         await session(dropDdlGuard);
         // Dropping the functions cascades to every trigger that calls them.
         await session("drop schema if exists fenceline cascade");

@@ -94,6 +94,17 @@ test("remove --all lets other queries pass while it waits for a long transaction
   expect(await stateOf(db.job.query(insert))).toBe("00000");
 });
 
+test("remove --all keeps an object that was created while it waited", async () => {
+  const db = await applicationDatabase(server, tables);
+  await db.fence("orders");
+  await db.owner.query("begin; select from orders");
+  const removed = db.guard("remove", "--all");
+  await db.blocked(1);
+  await db.admin.query("create view marks as select from fenceline.mark");
+  await db.owner.query("commit");
+  expect(await removed).toMatchObject({ code: 1, stderr: expect.stringContaining("marks") });
+});
+
 test("the owner's pg_dump keeps working, and other backup roles are told what to grant", async () => {
   const db = await applicationDatabase(server, tables);
   await db.admin.query("create role backup login; grant select on items, orders, orders_id_seq to backup");
