@@ -338,20 +338,20 @@ const expiresAt = ({ lease, observation }: CachedLease): number =>
  * the API server's state was rolled back.
  */
 export const readFresh = async (
-  { leases, cache, log }: { leases: Leases; cache: LeaseCache; log: Logger },
+  { leases, cache, log }: { leases: Pick<Leases, "get">; cache: LeaseCache; log: Logger },
   resource: LockName,
   signal?: AbortSignal,
 ): Promise<CachedLease | undefined> => {
-  const before = cache.get(resource)?.lease.view.resourceVersion;
+  const before = cache.get(resource)?.lease.view;
   const lease: FencedLease | undefined = await leases.get(resource, signal);
   if (lease === undefined) {
     cache.drop(resource);
     return undefined;
   }
-  if (before !== undefined && newer(before, lease.view.resourceVersion)) {
+  if (before !== undefined && newer(before.resourceVersion, lease.view.resourceVersion)) {
     log.warn({ resource: keyOf(resource) }, "the API server's state was rolled back");
     cache.regressed(resource.namespace);
-    cache.watch.reportRestore(resource.namespace);
+    cache.watch.reportRestore(resource, before);
   }
   return cache.put(resource, lease);
 };

@@ -24,6 +24,8 @@ export const makeWatchOrder = (clock: Pick<Clock, "timer">) => {
   /** Namespaces whose watch has delivered nothing since a wait timed out. */
   const stalled = new Set<string>();
   const confirmed = new Map<string | undefined, Set<string>>();
+  /** The version for which a restore was last reported. */
+  let undone: { id: string; resourceVersion: string; isListedAgain: boolean } | undefined;
 
   const watchOf = (namespace: string) => watches.get(namespace) ?? watches.get(undefined);
   const expectEvent = (namespace: string): void => watchOf(namespace)?.expectEvent();
@@ -42,6 +44,7 @@ export const makeWatchOrder = (clock: Pick<Clock, "timer">) => {
       const id = lockId(lock);
       if (view === undefined) versions.delete(id);
       else versions.set(id, view);
+      if (undone?.id === id) undone.isListedAgain = view?.resourceVersion === undone.resourceVersion;
       stalled.delete(lock.namespace);
       deliveries.emit(id);
     },
@@ -62,8 +65,13 @@ export const makeWatchOrder = (clock: Pick<Clock, "timer">) => {
 
     /** Reports that a write in this namespace has completed, and that its event has not arrived. */
     expectEvent,
-    /** Has the watch of this namespace deliver every Lease again. */
-    reportRestore: (namespace: string): void => watchOf(namespace)?.reportRestore(),
+    /** Has the watch deliver every Lease again, because a restore has undone this version. */
+    reportRestore(lock: LockName, { resourceVersion }: LeaseView): void {
+      // An API server that was not restarted keeps listing the old state, and every read would cause another list.
+      if (undone?.isListedAgain === true) return;
+      undone = { id: lockId(lock), resourceVersion, isListedAgain: false };
+      watchOf(lock.namespace)?.reportRestore();
+    },
     /** `namespace` is undefined for a cluster-wide watch. */
     attach: (namespace: string | undefined, watch: LeaseWatch): void => void watches.set(namespace, watch),
 

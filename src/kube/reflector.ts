@@ -106,6 +106,9 @@ const backoff = { baseMs: 250, maxMs: 10_000, jitter: [0.5, 1] } as const;
 /** Longer throttling is an interruption, and could hide a restore of etcd. */
 const maxThrottledMs = backoff.maxMs;
 
+/** A proxy that resets idle connections would otherwise cause a list each time. */
+const maxEmptyLists = 2;
+
 const restoreReported = "a read has shown that the server was restored";
 
 /** resourceVersions are comparable decimal numbers: guaranteed from Kubernetes 1.35, and always true with etcd. */
@@ -145,6 +148,8 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
   let lastParsed: T | undefined;
   /** The last event and the position before it, unless a list or a bookmark followed. */
   let lastChange: { before: string; line: string } | undefined;
+  /** Consecutive lists that found no change, with no event between them. */
+  let emptyLists = 0;
   let isRestoreReported = false;
   /** Time of the first 429 since the last list or accepted watch. */
   let throttledSince: MonoTime | undefined;
@@ -260,6 +265,7 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     verified = true;
     throttledSince = undefined;
     const changes = cache.replace(objects, regressed);
+    emptyLists = changes.length === 0 ? emptyLists + 1 : 0;
     if (regressed) guarded(() => options.onRegressed?.());
     regressed = false;
     report(changes);
@@ -308,15 +314,18 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
       guarded(() => options.onOpened?.());
       resume();
     };
-    const onLine = (line: string) => {
-      const before = position;
+    const onLine = (line: string): boolean => {
       if (expected !== undefined) {
         if (line !== expected.line) throw new Relist("the server did not repeat the last change");
         expected = undefined;
-      } else if (apply(line) === "bookmark") {
-        seen.bookmark = true;
-        lastChange = undefined;
-      } else lastChange = before === undefined || before === position ? undefined : { before, line };
+        return false;
+      }
+      const before = position;
+      const isBookmark = apply(line) === "bookmark";
+      if (isBookmark) seen.bookmark = true;
+      lastChange = isBookmark || before === undefined || before === position ? undefined : { before, line };
+      emptyLists = 0;
+      return true;
     };
     const start = clock.mono();
     verified = false;
@@ -356,7 +365,8 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
         const throttled = !accepted && error instanceof KubeError && error.status === 429;
         if (throttled) throttledSince ??= clock.mono();
         // A broken watch resumes only if a repeated change can rule out a restore. A restarted API server returns 410.
-        const mayResume = throttled || (accepted && lastChange !== undefined);
+        const mayResume =
+          throttled || (accepted && (lastChange !== undefined || emptyLists >= maxEmptyLists));
         if (!mayResume || error instanceof Relist) position = undefined;
         if (!accepted) failures++;
         if (error instanceof KubeError && error.code === "forbidden") denied.resolve();

@@ -22,7 +22,8 @@ interface WatchConnectionOptions extends RuntimeDeps {
 /** An error from a handler ends the watch. */
 interface WatchHandlers {
   onAccepted: () => void;
-  onLine: (line: string) => void;
+  /** Returns false for a line that an earlier watch has delivered, which does not show that this one is current. */
+  onLine: (line: string) => boolean;
 }
 
 const watchSeconds = { least: 20, spread: 11 };
@@ -97,10 +98,10 @@ export const makeWatchConnection = (options: WatchConnectionOptions) => {
       };
       for await (const line of response.lines) {
         if (signal.aborted) break;
+        if (!onLine(line)) continue;
         silence.cancel?.();
         silence.cancel = undefined;
         if (replaced !== undefined) replaced.hasDelivered = true;
-        onLine(line);
       }
       return "closed";
     } catch (error) {

@@ -1,4 +1,5 @@
 /** What a replica knows about heartbeats: when each was renewed, and which keys are bound to it. */
+import { resourceLabel } from "../../api/names.ts";
 import { elapsed, type MonoTime } from "../../core/time.ts";
 import type { Heartbeat } from "../../kube/heartbeats.ts";
 import type { LockName } from "../../kube/leases.ts";
@@ -23,9 +24,10 @@ export const makeHeartbeatCache = ({ clock, epoch, wake }: HeartbeatCacheDeps) =
   const undelivered = new Map<string, { namespace: string; since: MonoTime }>();
 
   const put = (heartbeat: Heartbeat): void => {
-    const { uid, namespace = "" } = heartbeat.object.metadata;
+    const { uid, namespace = "", labels } = heartbeat.object.metadata;
     observations.put(heartbeat, epoch());
-    if (!delivered.has(uid) && !undelivered.has(uid))
+    // The watch never delivers a heartbeat that has lost its label.
+    if (labels?.[resourceLabel] !== undefined && !delivered.has(uid) && !undelivered.has(uid))
       undelivered.set(uid, { namespace, since: clock.mono() });
   };
 

@@ -515,8 +515,8 @@ export const mutants: readonly Mutant[] = [
     "an uncached read is served from the cache",
     edit(
       "src/coordinator/lease-cache.ts",
-      "const before = cache.get(resource)?.lease.view.resourceVersion;",
-      "const cached = cache.get(resource);\n  if (cached !== undefined) return cached;\n  const before = cache.get(resource)?.lease.view.resourceVersion;",
+      "const before = cache.get(resource)?.lease.view;",
+      "const cached = cache.get(resource);\n  if (cached !== undefined) return cached;\n  const before = cache.get(resource)?.lease.view;",
     ),
   ),
   slip(

@@ -3,8 +3,9 @@ import { makeFakeClock } from "../../support/clock.ts";
 import type { LeaseObject } from "../../../src/api/kubernetes/lease.ts";
 import { leaseAnnotations, resourceLabel } from "../../../src/api/names.ts";
 import type { Token } from "../../../src/core/token.ts";
-import { readLease } from "../../../src/kube/leases.ts";
-import { makeLeaseCache } from "../../../src/coordinator/lease-cache.ts";
+import { type Leases, readLease } from "../../../src/kube/leases.ts";
+import { silentLogger } from "../../../src/runtime/logger.ts";
+import { makeLeaseCache, readFresh } from "../../../src/coordinator/lease-cache.ts";
 import { noOutages } from "../../support/outages.ts";
 
 const orders = { namespace: "shop", name: "orders" };
@@ -82,6 +83,20 @@ describe("the Lease cache", () => {
     expect(cache.get(orders)).toBeDefined();
     cache.regressed("shop");
     expect(cache.get(orders)).toBeUndefined();
+  });
+
+  it("has the watch list once after a read shows a restore, even if that list returns the old state", async () => {
+    const { cache } = start();
+    const list = () => cache.watched({ type: "added", object: lease("100").object });
+    let reports = 0;
+    cache.watch.attach(undefined, { expectEvent() {}, reportRestore: () => void (reports += 1) });
+    const leases: Pick<Leases, "get"> = { get: () => Promise.resolve(lease("50")) };
+    for (let reads = 0; reads < 3; reads += 1) {
+      list();
+      const read = await readFresh({ leases, cache, log: silentLogger }, orders);
+      expect(read?.lease.view.resourceVersion).toBe("50");
+    }
+    expect(reports).toBe(1);
   });
 
   it("notifies listeners only when their entry changes", () => {

@@ -150,6 +150,27 @@ describe("faults", () => {
     expect([states, reflector.stats().lists]).toEqual([[], 1]);
   });
 
+  it("reports an interruption if each replacement only repeats the last change", async () => {
+    const { server, reflector, states, clock } = await setup();
+    server.put("a", lease("y"));
+    await settle();
+    for (let second = 0; second < 38; second += 1) {
+      server.silence();
+      reflector.expectEvent();
+      await clock.advance(1_000);
+    }
+    expect(states).toContain("interrupted");
+  });
+
+  it("stops listing when a proxy keeps resetting an idle watch", async () => {
+    const { server, reflector, clock } = await setup();
+    for (let resets = 0; resets < 10; resets += 1) {
+      server.cut();
+      await clock.advance(15_000);
+    }
+    expect(reflector.stats()).toMatchObject({ lists: 3, interruptions: 10 });
+  });
+
   it("reports an interruption if the replacement is silent too", async () => {
     const { server, reflector, states, clock } = await setup();
     for (let second = 0; second < 38; second += 1) {
