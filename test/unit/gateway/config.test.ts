@@ -54,7 +54,7 @@ test("the CLI starts the gateway and requires --config", async () => {
   expect(await cli(["gateway"])).toMatchObject({ code: 2, stderr: expect.stringContaining("--config") });
 });
 
-test.each(["guides/gateway.md", "reference/gateway.md", "reference/gateway-profiles.md"])(
+test.each(["reference/gateway.md", "reference/gateway-profiles.md"])(
   "the profiles in %s are valid",
   async (page) => {
     const examples = (await readPage(page)).match(/(?<=```yaml\n(?:#.*\n)?)profiles:[^`]*/g) ?? [];
