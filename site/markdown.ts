@@ -21,11 +21,12 @@ const routeLinks = (md: MarkdownRenderer): void =>
     }
   });
 
+const isTab = ({ type, info }: { type: string; info: string }) => type === "fence" && tabTitles.has(info);
+
 /** Shows adjacent code blocks in different client languages as tabs. */
 const groupTabs = (md: MarkdownRenderer): void =>
   md.core.ruler.push("group-tabs", (state) => {
     const runs: (typeof state.tokens)[] = [];
-    const isTab = ({ type, info }: { type: string; info: string }) => type === "fence" && tabTitles.has(info);
     for (const token of state.tokens) {
       const run = runs.at(-1);
       if (isTab(token) && run?.every((other) => isTab(other) && other.info !== token.info)) run.push(token);
@@ -47,6 +48,8 @@ const renderDiagrams = (md: MarkdownRenderer): void =>
     }
   });
 
+const escapeBraces = (html = "") => html.replaceAll("{{", "&#123;&#123;");
+
 /** Keeps Vue from evaluating `{{ }}`. Of HTML, which is otherwise escaped, comments and `<br>` keep their meaning. */
 const keepTextVerbatim = (md: MarkdownRenderer): void => {
   md.core.ruler.after("block", "drop-comments", (state) => {
@@ -57,7 +60,6 @@ const keepTextVerbatim = (md: MarkdownRenderer): void => {
     state.tokens = state.tokens.filter((_token, at) => ![at - 1, at, at + 1].some(isComment));
   });
   const { text: renderText, code_inline: renderCode } = md.renderer.rules;
-  const escapeBraces = (html = "") => html.replaceAll("{{", "&#123;&#123;");
   md.renderer.rules.text = (...args) => escapeBraces(renderText?.(...args)).replaceAll("&lt;br&gt;", "<br>");
   md.renderer.rules.code_inline = (...args) => escapeBraces(renderCode?.(...args));
 };

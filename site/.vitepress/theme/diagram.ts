@@ -31,6 +31,10 @@ export const MermaidDiagram = defineComponent(
         startOnLoad: false,
         suppressErrorRendering: true,
         theme: isDark.value ? "dark" : "neutral",
+        // The dark theme has gray labels on gray.
+        themeVariables: isDark.value
+          ? { noteTextColor: "#fff", edgeLabelBackground: "#1b1b1f", clusterBkg: "#26262c" }
+          : {},
         look: "classic",
         fontFamily: getComputedStyle(document.body).fontFamily,
         // The defaults make a diagram so wide that its text is too small on a phone.
