@@ -37,6 +37,13 @@ export default defineConfig({
           handler: (id, _importer, { ssr }) => (ssr ? { id, external: true } : undefined),
         },
       },
+      {
+        // For the same reason, the preview cannot find the dependencies of VitePress to bundle them in advance.
+        name: "unbundled-dependencies",
+        configResolved({ environments: { client } }) {
+          if (client) client.optimizeDeps.include = ["vue"];
+        },
+      },
     ],
     // The search index is one large chunk, which loads on the first search.
     build: { chunkSizeWarningLimit: 2000 },
@@ -56,6 +63,8 @@ export default defineConfig({
         miniSearch: {
           searchOptions: {
             combineWith: "AND",
+            // Otherwise a search for "stale" finds "state".
+            fuzzy: false,
             // VitePress sends this function to the browser as text, so it cannot use other variables.
             boostDocument: (id: string) =>
               /\/(development\/|releases\/|test\/|CHANGELOG|CONTRIBUTING)/.test(id) ? 0.3 : 1,
