@@ -83,9 +83,10 @@ const rewriteLinks = (text: string, file: string): string =>
     return `](${toPageName(target)}${anchor})`;
   });
 
-/** The name and title of every page, sorted by name. */
+/** The name and title of each page, sorted by name. Decision records have their own index. */
 export const listPages = (): [name: string, title: string][] =>
   [...findPages()]
+    .filter(([name]) => !name.startsWith("development/decisions/"))
     .toSorted(([a], [b]) => a.localeCompare(b, "en"))
     .map(([name, file]) => [name, readLines(file).find(({ heading }) => heading)?.heading?.title ?? ""]);
 

@@ -6,6 +6,7 @@ test("lists pages inside and outside docs with their titles", () => {
   expect(listPages().map(([name]) => name)).toEqual(
     expect.arrayContaining(["runbook", "examples/celery", "charts/fenceline", "reference/schema.sql"]),
   );
+  expect(listPages().filter(([name]) => name.includes("decisions"))).toHaveLength(1);
 });
 
 test.each(["reference/cli#docs", "docs/reference/cli.md#docs", "../reference/cli.md#docs", "cli.md#docs"])(
