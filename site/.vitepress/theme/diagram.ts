@@ -39,6 +39,7 @@ export const MermaidDiagram = defineComponent(
         fontFamily: getComputedStyle(document.body).fontFamily,
         // The defaults make a diagram so wide that its text is too small on a phone.
         sequence: { width: 100, actorMargin: 20, diagramMarginX: 8, mirrorActors: false },
+        flowchart: { wrappingWidth: 240, rankSpacing: 30, padding: 8 },
       });
       svg.value = (await mermaid.render(`diagram-${drawn++}`, decodeURIComponent(props.source))).svg;
     };
