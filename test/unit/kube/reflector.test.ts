@@ -343,7 +343,7 @@ describe("a server that was restored from a backup", () => {
     ["a recent change", 0],
     ["no change since the last bookmark", 31_000],
   ])("is listed although it has passed the position of a broken watch with %s", async (_, quietMs) => {
-    const { server, clock, level: expectSynced } = await setup();
+    const { server, reflector, clock } = await setup();
     const restore = server.snapshot();
     server.put("b", lease("x"));
     await clock.advance(quietMs);
@@ -351,7 +351,7 @@ describe("a server that was restored from a backup", () => {
     restore();
     for (const name of ["c", "d", "e"]) server.put(name, lease("x"));
     await clock.advance(3_000);
-    expectSynced();
+    expect(reflector.list().map(({ metadata }) => metadata.name)).toEqual(["a", "c", "d", "e"]);
   });
 
   it("has all its objects delivered again when a consumer reports the restore", async () => {
