@@ -299,21 +299,22 @@ export const makeReflector = <T extends KubeObject>(options: ReflectorOptions<T>
     return "change";
   };
 
+  const onAccepted = () => {
+    if (isRestoreReported) throw new Relist(restoreReported);
+    if (isThrottledTooLong()) {
+      failures = 0;
+      throw new Relist("listing again after prolonged throttling");
+    }
+    throttledSince = undefined;
+    accepted = true;
+    guarded(() => options.onOpened?.());
+    resume();
+  };
+
   const watch = async (from: string, signal: AbortSignal) => {
     if (signal.aborted) return;
     let expected = verified ? undefined : lastChange;
     const seen: { bookmark?: true; end?: "closed" | "replaced" } = {};
-    const onAccepted = () => {
-      if (isRestoreReported) throw new Relist(restoreReported);
-      if (isThrottledTooLong()) {
-        failures = 0;
-        throw new Relist("listing again after prolonged throttling");
-      }
-      throttledSince = undefined;
-      accepted = true;
-      guarded(() => options.onOpened?.());
-      resume();
-    };
     const onLine = (line: string): boolean => {
       if (expected !== undefined) {
         if (line !== expected.line) throw new Relist("the server did not repeat the last change");
