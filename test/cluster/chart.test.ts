@@ -249,6 +249,7 @@ test.each([
   ["158f451", []],
   ["388092f", []],
   ["0.2.0", []],
+  ["0.3.0", []],
 ])(
   "renders with only the values of release %s, as with `--reuse-values`",
   async (release, changedKinds) => {
