@@ -30,7 +30,10 @@ const lab = sharedNodes();
 const guide = "docs/operations/upgrade.md";
 const slowly = { timeout: 120_000, interval: 500 };
 const lease = { durationSeconds: 30, renewIntervalSeconds: 3 };
+const noTimeouts = { NO_TIMEOUTS: "1" };
+const keysWorker = await bundleScript("keys.mjs");
 const resumable = await bundleScript("resumable.mjs");
+const currentImage = `${repository}:${releaseVersion}`;
 let shell: Awaited<ReturnType<typeof openGuideShell>>;
 
 /** Follows the guide, so that a released chart, or the next test file, starts on a cluster without Fenceline. */
@@ -67,14 +70,16 @@ const openShop = async (
   db: FencedDatabase,
   name: string,
   image: string,
+  keyColumn?: "key",
 ): Promise<Shop> => {
   const shop = new Shop(lab, namespace, db, name, await db.as("postgres"));
   await db.admin.query(
-    `create table ${shop.table} (id bigint generated always as identity, token bigint, pod text, step int)`,
+    `create table ${shop.table} (id bigint generated always as identity, token bigint, pod text, step int, key text)`,
   );
   const url = `postgres://postgres@${sandboxAddress}:${db.server.port}/${db.name}?sslmode=disable`;
   const command = ["node", "/app/bin/fenceline.js", "guard", "install"];
   const args = ["--table", shop.table, "--resource", shop.resource];
+  if (keyColumn !== undefined) args.push("--key-column", keyColumn);
   await shop.job(`guard-${name}`, {
     labels: {},
     container: { image, command, args },
@@ -82,7 +87,7 @@ const openShop = async (
   });
   await shop.completes(`guard-${name}`);
   await db.admin.query(`${createLogins}; grant select, insert on ${shop.table} to worker`);
-  await declareResources(lab, namespace, db, [shop], lease);
+  await declareResources(lab, namespace, db, [shop], lease, keyColumn);
   return shop;
 };
 
@@ -109,11 +114,20 @@ const expectUndisturbed = async (shop: Shop, job: string) => {
   await expectFenced(shop);
 };
 
+const expectNoFailure = async (shop: Shop, job: string) => {
+  expect(await shop.states(job)).not.toContain("lost");
+  expect((await shop.log(job)).match(/^write \d+ \d+ (?!ok$).*/gm)).toBeNull();
+};
+
+/** Waits until the replicas of the previous revision have exited, so that none of them serves a request. */
+const expectControllers = (image: string) => {
+  const list = ["get", "pods", "-n", systemNamespace, "-o=jsonpath={.items[*].spec.containers[0].image}"];
+  return expect.poll(() => lab.kubectl(list), slowly).toBe(`${image} ${image}`);
+};
+
 /** Freezes the released holder. The released waiter takes over, followed by a new pod. */
 const expectTakeover = async (shop: Shop) => {
-  expect(await shop.states("holder")).not.toContain("lost");
-  // The worker's own query timeout can expire on a busy machine.
-  expect((await shop.log("holder")).match(/^write \d+ \d+ (?!ok$|.*timeout).*/gm)).toBeNull();
+  await expectNoFailure(shop, "holder");
   await using frozen = await (await shop.handle("holder")).freeze();
   await shop.completes("waiter");
   await shop.job("next", { steps: 3 });
@@ -156,7 +170,11 @@ test.each(releasedCommits)(
 
     const container = { image: `${releasedRepository}:${commit}` };
     const orders = await openShop(namespace, db, "orders", container.image);
-    await orders.job("holder", { container, annotations: { "fenceline.dev/on-loss": "Report" } });
+    await orders.job("holder", {
+      container,
+      env: noTimeouts,
+      annotations: { "fenceline.dev/on-loss": "Report" },
+    });
     await orders.writes("holder");
     await orders.job("waiter", { container, steps: 3 });
     await expect
@@ -177,8 +195,7 @@ test.each(releasedCommits)(
       ]);
 
     await shell.run(guide, "helm upgrade");
-    const images = ["get", `deployment/${release}`, "-n", systemNamespace, "-o=jsonpath={..image}"];
-    expect(await lab.kubectl(images)).toBe(`${repository}:${releaseVersion}`);
+    await expectControllers(currentImage);
     await expectAllUndisturbed();
     expect(await readSchemaVersion(db)).toBeLessThan(migrations.length);
 
@@ -196,3 +213,94 @@ test.each(releasedCommits)(
     expect(await shell.run(guide, "fenceline doctor\n")).not.toMatch(/^ {2}(error|not checked) /m);
   },
 );
+
+/** Successive holders of one lock: a whole resource, or some of its keys. */
+const createSuccession = (shop: Shop, keys?: readonly string[]) => {
+  const jobs: string[] = [];
+  const currentJob = () => jobs.at(-1) ?? "";
+
+  /** Starts the next holder, and waits until it writes. Its library and its agent come from `image`. */
+  const start = async (image: string) => {
+    const job = [shop.name, ...(keys ?? []), jobs.length + 1].join("-");
+    jobs.push(job);
+    await shop.job(
+      job,
+      keys === undefined
+        ? { container: { image }, env: noTimeouts, annotations: { "fenceline.dev/on-loss": "Report" } }
+        : {
+            container: { image, command: keysWorker },
+            env: { KEYS: keys.join(",") },
+            annotations: { "fenceline.dev/resources": undefined, "fenceline.dev/on-demand": shop.name },
+          },
+    );
+    await shop.writes(job);
+    const agent = '-o=jsonpath={.items[0].spec.initContainers[?(@.name=="fenceline-agent")].image}';
+    expect(await shop.kubectl("get", "pods", `-l=job-name=${job}`, agent)).toBe(image);
+  };
+
+  /** Asserts that the holder still writes without a failure, and that the holders wrote in order of their tokens. */
+  const expectWriting = async () => {
+    for (const key of keys ?? [undefined]) {
+      const { length } = await shop.rows(key);
+      await expect.poll(async () => (await shop.rows(key)).length, slowly).toBeGreaterThan(length);
+      const turns = await shop.turns(key);
+      expect(turns.map(({ job }) => job)).toEqual(jobs);
+      const tokens = turns.map(({ token }) => Number(token));
+      expect(tokens).toEqual([...new Set(tokens)].toSorted((first, second) => first - second));
+    }
+    await expectNoFailure(shop, currentJob());
+    await expectFenced(shop);
+  };
+
+  /** Freezes the holder until a successor writes, and asserts that its next write is rejected. */
+  const takeOver = async (image: string) => {
+    const stale = currentJob();
+    await using frozen = await (await shop.handle(stale)).freeze();
+    await start(image);
+    await frozen.heal();
+    await expect.poll(() => shop.log(stale), slowly).toContain("stale_fencing_token");
+    await shop.kubectl("delete", `job/${stale}`);
+  };
+
+  return { start, expectWriting, takeOver };
+};
+
+test("holders of resources and keys write through an upgrade from 0.2.0 and a rollback to it", {
+  timeout: 1_200_000,
+}, async () => {
+  const commit = "3850b29e";
+  const releasedImage = `${releasedRepository}:${commit}`;
+  await uninstall();
+  await installChart(commit);
+  await using server = await startReachable(inject("postgres"));
+  await using db = await createDatabase(server);
+  const namespace = await lab.namespace("rollback");
+  const open = (name: string, keyColumn?: "key") => openShop(namespace, db, name, releasedImage, keyColumn);
+  const accounts = await open("accounts", "key");
+  // The first two keep their leases throughout. The others are taken over under each version.
+  const steady = [createSuccession(await open("orders")), createSuccession(accounts, ["a", "b"])];
+  const replaced = [createSuccession(await open("stock")), createSuccession(accounts, ["c", "d"])];
+  const all = [...steady, ...replaced];
+  const expectAllWriting = () => Promise.all(all.map((lock) => lock.expectWriting()));
+  const takeOver = async (image: string) => {
+    await expectAllWriting();
+    // A takeover lasts a lease duration, so a steady holder that could not renew would lose its lease meanwhile.
+    await Promise.all(replaced.map((lock) => lock.takeOver(image)));
+    await expectAllWriting();
+  };
+  await Promise.all(all.map((lock) => lock.start(releasedImage)));
+  const heartbeats = ["get", "leases", "-l=fenceline.dev/heartbeat-of", "-o=name"];
+  await expect.poll(() => accounts.kubectl(...heartbeats), slowly).toMatch(/^lease/);
+  expect(await readSchemaVersion(db)).toBe(6);
+
+  await shell.run(guide, "helm upgrade");
+  await expectControllers(currentImage);
+  await expectAllWriting();
+  await shell.run(guide, "guard install");
+  await takeOver(currentImage);
+
+  await shell.run(guide, "helm rollback", { REVISION: "1" });
+  await expectControllers(releasedImage);
+  await takeOver(releasedImage);
+  expect(await readSchemaVersion(db)).toBe(migrations.length);
+});

@@ -19,9 +19,9 @@ export const openGuideShell = async (lab: NodesLab, namespace: string) => {
   return {
     directory,
     /** Runs the page's `sh` block that contains `text`, and returns its output. */
-    run: async (page: string, text: string): Promise<string> => {
+    run: async (page: string, text: string, variables: NodeJS.ProcessEnv = {}): Promise<string> => {
       const block = readShellBlock(page, text).replaceAll(/\bshop\b/g, namespace);
-      return (await runMarkdownCommands(block, env, directory)).join("");
+      return (await runMarkdownCommands(block, { ...env, ...variables }, directory)).join("");
     },
   };
 };

@@ -44,7 +44,8 @@ export interface JobOptions {
   task?: string;
   /** Number of rows to write, 200 ms apart, before exiting. Unlimited by default. */
   steps?: number;
-  annotations?: Record<string, string>;
+  /** An undefined value removes a default. */
+  annotations?: Record<string, string | undefined>;
   /** Overrides for the pod spec. */
   spec?: object;
   /** Overrides for the worker container. */
@@ -239,17 +240,19 @@ export class Shop {
     return [...initContainerStatuses, ...containerStatuses].find((each) => each.name === name);
   }
 
-  async rows(): Promise<Row[]> {
+  /** With `key`, returns only the rows that have it in the column `key`. */
+  async rows(key?: string): Promise<Row[]> {
+    const filter = key === undefined ? "" : `where key = ${this.#client.escapeLiteral(key)}`;
     const { rows } = await this.#client.query(
-      `select token::text as token, pod, step from ${this.table} order by id`,
+      `select token::text as token, pod, step from ${this.table} ${filter} order by id`,
     );
     return rows as Row[];
   }
 
   /** Groups consecutive rows by writer. An accepted stale write would appear as an extra turn. */
-  async turns(): Promise<Turn[]> {
+  async turns(key?: string): Promise<Turn[]> {
     const turns: Turn[] = [];
-    for (const { pod, token } of await this.rows()) {
+    for (const { pod, token } of await this.rows(key)) {
       const job = pod.replace(/-[^-]+$/, "");
       const last = turns.at(-1);
       if (last?.job === job && last.token === token) last.rows += 1;
@@ -353,6 +356,7 @@ export const declareResources = async (
   db: FencedDatabase,
   shops: readonly Shop[],
   lease: object,
+  keyColumn?: string,
 ): Promise<void> => {
   const url = `postgres://issuer@${sandboxAddress}:${db.server.port}/${db.name}?sslmode=disable`;
   const rbac = "rbac.authorization.k8s.io";
@@ -388,9 +392,10 @@ export const declareResources = async (
       metadata: { name, namespace },
       spec: {
         lease: { durationSeconds: 10, renewIntervalSeconds: 2, ...lease },
+        ...(keyColumn !== undefined && { keys: {} }),
         boundary: {
           type: "PostgreSQL",
-          postgresql: { secretRef: { name: "orders-db" }, tables: [{ name }] },
+          postgresql: { secretRef: { name: "orders-db" }, tables: [{ name, keyColumn }] },
         },
       },
     })),

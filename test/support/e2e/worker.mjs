@@ -12,8 +12,8 @@ const [, name] = RESOURCE.split("/");
 const pool = new Pool({
   connectionString: DATABASE,
   max: 1,
-  connectionTimeoutMillis: 2000,
-  query_timeout: 4000,
+  // A test that allows no failed write disables the timeouts, which can expire on a busy machine.
+  ...(!process.env.NO_TIMEOUTS && { connectionTimeoutMillis: 2000, query_timeout: 4000 }),
 });
 pool.on("error", () => {});
 
