@@ -52,58 +52,49 @@ jobs:
         run: |
           : "${REGISTRY:?set the repository variable REGISTRY}"
           docker login "${REGISTRY%%/*}" --username "$USERNAME" --password-stdin <<< "$PASSWORD"
-      - name: Build and push
-        id: build
-        shell: bash
+      # Every later step can be repeated after an interruption. None runs once the release is published.
+      - name: Check whether the release is published
+        id: check
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: node deploy/release/workflow.ts check "$REGISTRY"
+      - name: Build the image and push it without a tag, unless the version has one
+        id: image
+        if: steps.check.outputs.pending == 'true'
         env:
           TOOLS: ${{ steps.tools.outputs.environment-path }}
         run: |
-          sudo env "PATH=$PATH" "DOCKER_CONFIG=$HOME/.docker" BUILDAH_ISOLATION=chroot \
-            "CONTAINERS_HELPER_BINARY_DIR=$TOOLS/lib/podman" npm run release -- "$REGISTRY" |
-            tee "$RUNNER_TEMP/release.log"
-          version="${GITHUB_REF_NAME#v}"
-          echo "files=release/$version" >> "$GITHUB_OUTPUT"
-          echo "digest=$(cut -d @ -f 2 "release/$version/image.txt")" >> "$GITHUB_OUTPUT"
-      # Any account that can push can forge the label by which the script recognizes an existing image.
-      - name: Require this workflow's provenance for an image that this run did not build
-        env:
-          GH_TOKEN: ${{ github.token }}
-          DIGEST: ${{ steps.build.outputs.digest }}
-        run: |
-          if ! grep --quiet --line-regexp "pushed $REGISTRY/fenceline@$DIGEST" "$RUNNER_TEMP/release.log"; then
-            gh attestation verify "oci://$REGISTRY/fenceline@$DIGEST" --repo "$GITHUB_REPOSITORY" \
-              --signer-workflow "$GITHUB_REPOSITORY/.github/workflows/release.yml" --source-digest "$GITHUB_SHA"
-          fi
-      - name: Attest the image's provenance
+          sudo env "PATH=$PATH" "DOCKER_CONFIG=$HOME/.docker" "GITHUB_OUTPUT=$GITHUB_OUTPUT" BUILDAH_ISOLATION=chroot \
+            "CONTAINERS_HELPER_BINARY_DIR=$TOOLS/lib/podman" node deploy/release/workflow.ts push-image "$REGISTRY"
+      - name: Attest the image that this run built
+        if: steps.image.outputs.built == 'true'
         uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
         with:
           subject-name: ${{ vars.REGISTRY }}/fenceline
-          subject-digest: ${{ steps.build.outputs.digest }}
+          subject-digest: ${{ steps.image.outputs.digest }}
           push-to-registry: true
-      - name: Sign the image and the chart
-        env:
-          DIGEST: ${{ steps.build.outputs.digest }}
-          FILES: ${{ steps.build.outputs.files }}
-        run: |
-          cosign sign --yes --recursive "$REGISTRY/fenceline@$DIGEST"
-          hash() { echo "sha256:$(sha256sum "$1" | cut -d ' ' -f 1)"; }
-          manifest="$RUNNER_TEMP/chart.json"
-          skopeo inspect --raw "docker://$REGISTRY/charts/fenceline:${GITHUB_REF_NAME#v}" > "$manifest"
-          jq --exit-status --arg chart "$(hash "$FILES"/fenceline-chart-*.tgz)" '[.layers[].digest] == [$chart]' "$manifest"
-          cosign sign --yes "$REGISTRY/charts/fenceline@$(hash "$manifest")"
-      - name: Attest the files' provenance
-        uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
-        with:
-          subject-path: ${{ steps.build.outputs.files }}/*
-      # The release stays a draft until it has every file, and a published one is never changed.
-      - name: Publish the files
+      - name: Verify the image's provenance and sign it
+        if: steps.check.outputs.pending == 'true'
         env:
           GH_TOKEN: ${{ github.token }}
-          FILES: ${{ steps.build.outputs.files }}
-        run: |
-          tag="$GITHUB_REF_NAME"
-          gh release view "$tag" || gh release create "$tag" --draft --verify-tag --notes "See CHANGELOG.md."
-          if [ "$(gh release view "$tag" --json isDraft --jq .isDraft)" = true ]; then
-            gh release upload "$tag" "$FILES"/* --clobber
-            gh release edit "$tag" --draft=false --prerelease=${{ contains(github.ref_name, '-') }}
-          fi
+          DIGEST: ${{ steps.image.outputs.digest }}
+        run: node deploy/release/workflow.ts sign-image "$REGISTRY"
+      - name: Build the files, tag the image and push the chart
+        id: publish
+        if: steps.check.outputs.pending == 'true'
+        env:
+          DIGEST: ${{ steps.image.outputs.digest }}
+        run: node deploy/release/workflow.ts publish "$REGISTRY"
+      - name: Sign the chart
+        if: steps.check.outputs.pending == 'true'
+        run: node deploy/release/workflow.ts sign-chart "$REGISTRY"
+      - name: Attest the files
+        if: steps.check.outputs.pending == 'true'
+        uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with:
+          subject-path: ${{ steps.publish.outputs.files }}/*
+      - name: Upload the files to a draft and publish it
+        if: steps.check.outputs.pending == 'true'
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: node deploy/release/workflow.ts upload "$REGISTRY"

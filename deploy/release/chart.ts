@@ -1,7 +1,7 @@
 /** Packages and publishes the Helm chart. */
-import { createHash } from "node:crypto";
 import { appendFileSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { sha256 } from "./checksums.ts";
 import { ReleaseError, read, run } from "./commands.ts";
 import type { Registry } from "./options.ts";
 import { chartRepository, imageAnnotation } from "./published.ts";
@@ -16,6 +16,9 @@ export const pinImage = (directory: string, image: string): void => {
   const repository = image.replace(/:[^:]+@.+$/, "");
   writeFileSync(values, readFileSync(values, "utf8").replace(/(?<=^ {2}repository: ).+/m, repository));
 };
+
+/** The chart's name among the release's files. Helm's own name for it is that of the npm package. */
+export const chartFile = (version: string): string => `fenceline-chart-${version}.tgz`;
 
 const httpFlags = ({ isPlainHttp }: Registry) => (isPlainHttp ? ["--plain-http"] : []);
 
@@ -34,16 +37,12 @@ export const pushChart = (registry: Registry, archive: string): void =>
 const listContents = (archive: string): string => {
   const directory = mkdtempSync(`${archive}-`);
   read("tar", ["-xzf", archive], directory);
-  const hash = (name: string) =>
-    createHash("sha256")
-      .update(readFileSync(path.join(directory, name)))
-      .digest("hex");
   const names = read("tar", ["-tzf", archive])
     .split("\n")
     .filter((name) => !name.endsWith("/"));
   return names
     .toSorted()
-    .map((name) => `${hash(name)} ${name}`)
+    .map((name) => `${sha256(readFileSync(path.join(directory, name)))} ${name}`)
     .join("\n");
 };
 

@@ -13,6 +13,9 @@ export const imageName = ({ prefix }: Registry): string => `${prefix}/fenceline`
 export const chartRepository = ({ prefix }: Registry): string => `${prefix}/charts`;
 export const tlsFlag = ({ isPlainHttp }: Registry): string => `--tls-verify=${!isPlainHttp}`;
 
+/** The digest of an image that is given as `NAME:TAG@DIGEST`. */
+export const toDigest = (image: string): string => image.slice(image.indexOf("@") + 1);
+
 const metadata = z.record(z.string(), z.string()).nullish();
 const inspectedImage = z.object({ Digest: z.string(), Architecture: z.string(), Labels: metadata });
 const chartManifest = z.object({ annotations: metadata });

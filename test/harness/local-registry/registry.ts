@@ -58,22 +58,8 @@ export const releaseEnvironment = async (directory: string): Promise<NodeJS.Proc
   });
 };
 
-/** The Dockerfile's default for a build argument, in the local registry. */
-const baseImage = (argument: string): string => {
-  const dockerfile = readFileSync(path.join(import.meta.dirname, "../../../Dockerfile"), "utf8");
-  return `${registryHost}/${new RegExp(`^ARG ${argument}=docker\\.io/(.+)`, "m").exec(dockerfile)?.[1]}`;
-};
-
-/**
- * Writes the files of {@link releaseEnvironment} and pushes the base images. Like the real Node image, the substitute
- * has both architectures under one name. The foreign one has Node but not its shared libraries, so it cannot run.
- */
-export const pushBaseImages = async (directory: string): Promise<void> => {
-  const { buildah, foreign } = await installReleaseTools();
-  const [go, node] = [baseImage("GO_BUILDER"), baseImage("BASE")];
-  const volumes = await pushBuilder(go);
-  const context = path.join(directory, "foreign");
-  cpSync(foreign.node, path.join(context, "node"));
+/** Writes the files of {@link releaseEnvironment}. Each command of an image build gets `volumes`. */
+export const configureTools = (directory: string, volumes: readonly string[] = []): void => {
   const files = {
     // By default buildah raises both limits, which fails where root lacks CAP_SYS_RESOURCE.
     "containers.conf": `[containers]\nvolumes = ${JSON.stringify(volumes)}\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]`,
@@ -81,10 +67,28 @@ export const pushBaseImages = async (directory: string): Promise<void> => {
     [registriesFile]: ["docker.io", registryHost]
       .map((prefix) => `[[registry]]\nprefix = "${prefix}"\nlocation = "${registryHost}"\ninsecure = true`)
       .join("\n"),
-    "foreign/Dockerfile": "FROM scratch\nCOPY node /usr/local/bin/node",
   };
   mkdirSync(path.dirname(path.join(directory, registriesFile)), { recursive: true });
   for (const [name, text] of Object.entries(files)) writeFileSync(path.join(directory, name), `${text}\n`);
+};
+
+/** The Dockerfile's default for a build argument, in the local registry. */
+const baseImage = (argument: string): string => {
+  const dockerfile = readFileSync(path.join(import.meta.dirname, "../../../Dockerfile"), "utf8");
+  return `${registryHost}/${new RegExp(`^ARG ${argument}=docker\\.io/(.+)`, "m").exec(dockerfile)?.[1]}`;
+};
+
+/**
+ * Configures the tools and pushes the base images. Like the real Node image, the substitute
+ * has both architectures under one name. The foreign one has Node but not its shared libraries, so it cannot run.
+ */
+export const pushBaseImages = async (directory: string): Promise<void> => {
+  const { buildah, foreign } = await installReleaseTools();
+  const [go, node] = [baseImage("GO_BUILDER"), baseImage("BASE")];
+  configureTools(directory, await pushBuilder(go));
+  const context = path.join(directory, "foreign");
+  cpSync(foreign.node, path.join(context, "node"));
+  writeFileSync(path.join(context, "Dockerfile"), "FROM scratch\nCOPY node /usr/local/bin/node\n");
   const env = await releaseEnvironment(directory);
   const list = "localhost/node-list";
   for (const args of [

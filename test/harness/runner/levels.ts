@@ -240,6 +240,7 @@ export const levels: readonly Level[] = [
       "test/e2e/installation/chart-platforms.test.ts",
       "test/e2e/installation/helm-lifecycle.test.ts",
       "test/e2e/installation/installation.test.ts",
+      "test/e2e/installation/release-workflow.test.ts",
       "test/e2e/installation/release.test.ts",
       "test/e2e/installation/upgrade.test.ts",
       "test/e2e/pods/active-standby-faults.test.ts",
