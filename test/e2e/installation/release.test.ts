@@ -2,26 +2,25 @@
  * Releases a copy of this checkout to a real registry, then installs only from the release's files with the commands of
  * the installation page. The tests run in order: each continues from the state that the one before it leaves.
  */
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { spawn } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { Client } from "pg";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { chart } from "../../../deploy/render.ts";
+import { javaFlags } from "../../../examples/demo/java.ts";
+import { installPythonPackages } from "../../../examples/demo/python.ts";
 import { systemNamespace } from "../../../src/api/names.ts";
 import { releaseVersion } from "../../../src/api/release.ts";
+import { findDev } from "../../../src/holder/dev-discovery.ts";
+import { python } from "../../applications/installed.ts";
 import { exec } from "../../harness/local-cluster/exec.ts";
 import { registryHost } from "../../harness/local-cluster/node.ts";
+import { until } from "../../harness/local-cluster/process.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
+import { installReleaseTools } from "../../harness/local-registry/install.ts";
 import {
   pushBaseImages,
   releaseEnvironment,
@@ -29,8 +28,11 @@ import {
   startRegistry,
 } from "../../harness/local-registry/registry.ts";
 import { root } from "../../harness/runner/levels.ts";
+import { fenceline, killAllRuns, type Run } from "../../support/cli/process.ts";
 import { deleteTestNamespaces, helm } from "../../support/e2e/installation.ts";
 import { readShellBlock, runMarkdownCommands } from "../../support/markdown-commands.ts";
+import { makeHome } from "../../support/postgres/dev.ts";
+import { copyCheckout, runGit } from "../../support/release/checkout.ts";
 
 const lab = sharedNodes();
 const directory = path.join(lab.folder, "release");
@@ -48,8 +50,6 @@ let user: NodeJS.ProcessEnv;
 let revision: string;
 let image: string;
 
-const git = (...args: string[]) =>
-  exec("git", ["-c", "user.name=test", "-c", "user.email=test@example.com", ...args], { cwd: checkout });
 const release = (...args: string[]) =>
   exec("npm", ["run", "--silent", "release", "--", ...args], { cwd: checkout, env: maintainer });
 const skopeo = (...args: string[]) => exec("skopeo", args, { env: user });
@@ -62,16 +62,7 @@ const follow = (text: string) =>
 const uninstall = () => helm(lab, ["uninstall", "fenceline", "--ignore-not-found", "--wait"]);
 
 beforeAll(async () => {
-  const listed = await exec("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"], {
-    cwd: root,
-  });
-  for (const file of listed.split("\0").filter(Boolean))
-    cpSync(path.join(root, file), path.join(checkout, file), { verbatimSymlinks: true });
-  symlinkSync(path.join(root, "node_modules"), path.join(checkout, "node_modules"));
-  await git("init");
-  await git("add", ".");
-  await git("commit", "--message=release");
-  revision = (await git("rev-parse", "HEAD")).trim();
+  revision = await copyCheckout(checkout);
   server = await startRegistry(registry);
   await pushBaseImages(registry);
   maintainer = await releaseEnvironment(registry);
@@ -143,14 +134,14 @@ test("a release that failed after pushing the image finishes with that image", a
   const page = readFileSync(path.join(root, "docs/getting-started/installation.md"), "utf8");
   const documented = page.split("\n## Install the CLI")[0]?.match(/(?<=^\| `)[^`]+/gm);
   expect(readdirSync(files).toSorted()).toEqual(documented?.toSorted());
-  expect((await shell("sha256sum --check SHA256SUMS")).match(/: OK$/gm)).toHaveLength(7);
+  expect((await shell("sha256sum --check SHA256SUMS")).match(/: OK$/gm)).toHaveLength(8);
   const packed = path.join(files, `fenceline-${releaseVersion}.tgz`);
   expect(await exec("tar", ["-xzOf", packed, "package/package.json"])).not.toContain('"prepare"');
 });
 
 test("releasing a published version again writes the same files", async () => {
   rmSync(output, { recursive: true });
-  expect(await release("--plain-http", releaseRegistry)).not.toMatch(/^\$ \w+ (manifest )?push/m);
+  expect(await release("--plain-http", releaseRegistry)).not.toMatch(/^\$ \w+ (manifest push|push|copy)/m);
   expect(readFileSync(`${output}/SHA256SUMS`, "utf8")).toBe(readFileSync(`${files}/SHA256SUMS`, "utf8"));
 });
 
@@ -170,7 +161,7 @@ test("a published chart with other files is not released", async () => {
 });
 
 test("another commit cannot replace the version's image or chart", async () => {
-  await git("commit", "--allow-empty", "--message=another");
+  await runGit(checkout, "commit", "--allow-empty", "--message=another");
   await expect(release("--plain-http", releaseRegistry)).rejects.toMatchObject({
     stdout: "",
     message: expect.stringContaining(`${tagged} already exists, but it was built from commit ${revision}`),
@@ -205,11 +196,79 @@ test.each([
   rmSync(copy, { recursive: true });
 });
 
-test("the released CLI and chart install Fenceline, and a Job runs", async () => {
-  await deleteTestNamespaces(lab);
-  await uninstall();
+test("the released CLI installs, and reports its commit", async () => {
   await follow("npm install --global");
   expect(await shell("fenceline version 2>&1")).toContain(revision);
+});
+
+const waitForOutput = (run: Run, text: string) =>
+  expect.poll(() => run.stdout() + run.stderr(), slowly).toContain(text);
+
+/** Copies a program out of the checkout. */
+const copyProgram = (name: string): string => {
+  cpSync(path.join(root, "test/support/release", name), path.join(directory, name));
+  return path.join(directory, name);
+};
+
+/** Each installs a released package, and returns the command of a program that uses it. */
+const clients = {
+  wheel: async () => {
+    const target = path.join(directory, "site-packages");
+    await shell(`pip3 install --no-index --target=${target} fenceline-*.whl`);
+    const [requirements] = await installPythonPackages("langgraph", python);
+    return ["env", `PYTHONPATH=${target}:${requirements}`, python, copyProgram("stale_write.py")];
+  },
+  jar: async () => {
+    const classPath = `${files}/fenceline-${releaseVersion}.jar:${(await installReleaseTools()).jdbcDriver}`;
+    return ["java", ...javaFlags, "-cp", classPath, copyProgram("StaleWrite.java")];
+  },
+};
+
+test.each(["wheel", "jar"] as const)(
+  "PostgreSQL rejects a stale write through the released %s",
+  async (name) => {
+    onTestFinished(killAllRuns);
+    const command = await clients[name]();
+    const HOME = await makeHome();
+    const start = (args: string[], env = {}) =>
+      fenceline(args, { HOME, ...env }, ["env"], `${directory}/global/bin/fenceline`);
+    const dev = start(["dev", "--postgres", "--lease=5"]);
+    await waitForOutput(dev, "In other terminals");
+    const url = new URL(readFileSync(findDev({ HOME })?.databaseUrlFile ?? "", "utf8"));
+    const database = new Client(url.href);
+    await database.connect();
+    await database.query("create table orders (id serial, writer text)");
+    const JDBC_URL = `jdbc:postgresql://${url.host}${url.pathname}?user=${url.username}&password=${url.password}`;
+    const work = (writer: string) =>
+      start(["exec", "--on-demand", "shop/orders", "--", ...command, writer], {
+        DATABASE_URL: url.href,
+        JDBC_URL,
+      });
+
+    // Both start first, because a program treats 20 seconds of its agent's silence as a loss.
+    const [stale, successor] = [work("stale"), work("successor")];
+    for (const run of [stale, successor]) await waitForOutput(run, "ready");
+    stale.child.stdin?.write("\n");
+    await waitForOutput(stale, "written");
+    // Only the agent stops, so the program keeps its token and does not learn of the loss.
+    stale.child.kill("SIGSTOP");
+    successor.child.stdin?.end("\n");
+    await waitForOutput(successor, "written");
+    stale.child.stdin?.end("\n");
+    await expect.poll(stale.stdout, slowly).toBe("ready\nwritten\nrejected FNC01\n");
+    stale.child.kill("SIGCONT");
+    expect([await stale.ended, await successor.ended]).toEqual([1, 0]);
+    const { rows } = await database.query("select writer from orders order by id");
+    expect(rows).toEqual([{ writer: "stale" }, { writer: "successor" }]);
+    await database.end();
+    dev.child.kill("SIGINT");
+    await dev.ended;
+  },
+);
+
+test("the released chart installs Fenceline, and a Job runs", async () => {
+  await deleteTestNamespaces(lab);
+  await uninstall();
   await follow("fenceline doctor --pre");
   expect(await runJob()).toEqual([image]);
   const report = await shell("kubectl fence doctor --wait 60");

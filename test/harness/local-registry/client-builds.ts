@@ -27,6 +27,20 @@ export const buildClientsCopy = async (env: NodeJS.ProcessEnv): Promise<Record<s
   return buildClients(tree.path, releaseVersion, { ...process.env, ...env });
 };
 
+/** Returns the path of the JDBC example's PostgreSQL driver. The first call needs the network. */
+export const cacheJdbcDriver = async (): Promise<string> => {
+  const version = /<artifactId>postgresql<.+\s+<version>(.+)</.exec(
+    await read("../examples/jdbc/pom.xml"),
+  )?.[1];
+  const artifact = `org.postgresql:postgresql:${version}`;
+  const directory = await cached("jdbc-driver", [artifact], reportToStderr, async (cwd) => {
+    const copy = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy";
+    const flags = [`-Dmaven.repo.local=${cwd}/maven`, `-Dartifact=${artifact}`, `-DoutputDirectory=${cwd}`];
+    await exec("mvn", ["--batch-mode", "--quiet", copy, ...flags], { cwd });
+  });
+  return path.join(directory, `postgresql-${version}.jar`);
+};
+
 /** Returns the environment variables that select the cache. The first call needs the network. */
 export const cacheClientBuildTools = async (): Promise<NodeJS.ProcessEnv> => {
   const backend: string[] = JSON.parse(

@@ -10,7 +10,14 @@ import { isLongRun } from "../examples/matrix.ts";
 import { pytest, runPython, timeout } from "./suite.ts";
 
 test("ruff accepts the Python code", { timeout }, async () => {
-  const rest = ["--no-cache", "clients/python", "examples", "test/postgres/examples", "test/postgres/python"];
+  const rest = [
+    "--no-cache",
+    "clients/python",
+    "examples",
+    "test/postgres/examples",
+    "test/postgres/python",
+    "test/support/release",
+  ];
   expect(await runPython(["-m", "ruff", "check", ...rest])).toContain("All checks passed");
   expect(await runPython(["-m", "ruff", "format", "--check", ...rest])).toContain("already formatted");
 });
