@@ -3,7 +3,16 @@
  * the installation page. The tests run in order: each continues from the state that the one before it leaves.
  */
 import { spawn } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
 import { Client } from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -17,6 +26,7 @@ import { findDev } from "../../../src/holder/dev-discovery.ts";
 import { python } from "../../applications/installed.ts";
 import { exec } from "../../harness/local-cluster/exec.ts";
 import { registryHost } from "../../harness/local-cluster/node.ts";
+import { freePorts } from "../../harness/local-cluster/ports.ts";
 import { until } from "../../harness/local-cluster/process.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
@@ -265,6 +275,34 @@ test.each(["wheel", "jar"] as const)(
     await dev.ended;
   },
 );
+
+test("the unpacked site serves its pages, their assets and a search index of them", async () => {
+  const name = `fenceline-docs-${releaseVersion}`;
+  await exec("tar", ["-xzf", path.join(files, `${name}.tgz`)], { cwd: directory });
+  const site = path.join(directory, name);
+  const [port] = await freePorts(1);
+  const http = spawn(python, ["-m", "http.server", "--bind=127.0.0.1", `${port}`], {
+    cwd: site,
+    stdio: "ignore",
+  });
+  onTestFinished(() => void http.kill());
+  const get = async (target: string) => {
+    const response = await fetch(new URL(target, `http://127.0.0.1:${port}`));
+    if (!response.ok) throw new Error(`${target} returned ${response.status}`);
+    return response.text();
+  };
+  const home = await until("the site's server", slowly.timeout, () => get("/").catch(() => undefined));
+  const assets = home.match(/(?<=(?:src|href)=")\/assets\/[^"]+/g) ?? [];
+  expect(assets).not.toEqual([]);
+  for (const asset of assets) await get(asset);
+
+  const [index] = globSync("assets/chunks/@localSearchIndex*.js", { cwd: site });
+  // The index maps the number of each section to its URL.
+  const pages = new Set((await get(`/${index}`)).match(/(?<="\d+":")\/[^"#]+\.html/g));
+  expect([...pages]).toContain("/getting-started/installation.html");
+  for (const page of pages) expect(await get(page)).toContain("<h1");
+  expect(await get("/getting-started/installation.html")).toContain(`${name}.tgz`);
+});
 
 test("the released chart installs Fenceline, and a Job runs", async () => {
   await deleteTestNamespaces(lab);

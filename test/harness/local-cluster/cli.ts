@@ -14,7 +14,7 @@ import path from "node:path";
 import { Command, CommanderError, InvalidArgumentError } from "commander";
 import { loadImage } from "../../support/e2e/installation.ts";
 import { releaseVersion } from "../../../src/api/release.ts";
-import { installReleaseTools } from "../local-registry/install.ts";
+import { cacheSiteGenerator, installReleaseTools } from "../local-registry/install.ts";
 import { buildImage, repository } from "./image.ts";
 import { findAssets, startApi } from "./api.ts";
 import { inside, runInSandbox, startSandbox, currentSandbox } from "./sandbox.ts";
@@ -161,6 +161,7 @@ const release = async (): Promise<void> => {
   const state = readUp();
   if (state.nodes === 0) throw new ClusterError("a release needs nodes: run down, then up --nodes 2");
   await installReleaseTools();
+  await cacheSiteGenerator();
   const script = path.join(import.meta.dirname, "../local-registry/release.ts");
   process.exitCode = await run(reaching(state, [process.execPath, script, path.join(folder(), "registry")]));
 };

@@ -6,7 +6,7 @@ import { installPythonPackages } from "../../../examples/demo/python.ts";
 import { python } from "../../applications/installed.ts";
 import { ClusterError } from "../local-cluster/config.ts";
 import { buildReleasedImages } from "../local-cluster/released-image.ts";
-import { installReleaseTools } from "../local-registry/install.ts";
+import { cacheSiteGenerator, installReleaseTools } from "../local-registry/install.ts";
 import { installSeaweed } from "../seaweedfs/install.ts";
 import { buildBundle } from "./bundle.ts";
 import { runCommand } from "./command.ts";
@@ -62,7 +62,9 @@ export const runLevel = async (
     for (const install of [
       installSeaweed,
       () => installPythonPackages("langgraph", python),
-      ...(env["FENCELINE_LONG"] === "1" ? [installReleaseTools, buildReleasedImages] : []),
+      ...(env["FENCELINE_LONG"] === "1"
+        ? [installReleaseTools, cacheSiteGenerator, buildReleasedImages]
+        : []),
     ])
       await install().catch((error: Error) => console.log(error.message));
   const directory = await mkdtemp(join(tmpdir(), "fenceline-test-"));
