@@ -314,7 +314,7 @@ const tablesToLock = (includesSchema: boolean): string => sql`select c.oid::regc
 export const removeSchema = (database: Database, { keepRoles = false } = {}): Promise<boolean> =>
   database.session(
     async (session) => {
-      await session("begin");
+      await session("begin isolation level read committed");
       await session(`set local lock_timeout = '30s'; select pg_advisory_xact_lock(${advisoryGateClass}, 0)`);
       const { where } = database;
       const mayDrop = (await session(ddlGuardOwner)).length === 0;

@@ -97,6 +97,7 @@ test("remove --all lets other queries pass while it waits for a long transaction
 test("remove --all keeps an object that was created while it waited", async () => {
   const db = await applicationDatabase(server, tables);
   await db.fence("orders");
+  await db.admin.query(`alter database ${db.name} set default_transaction_isolation = 'repeatable read'`);
   await db.owner.query("begin; select from orders");
   const removed = db.guard("remove", "--all");
   await db.blocked(1);
