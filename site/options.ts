@@ -5,7 +5,7 @@ import { parseArgs } from "node:util";
 
 /**
  * @param cwd The directory that a relative `--out` starts from.
- * @throws Error if an argument is invalid, or if the build would delete files other than an earlier site.
+ * @throws Error if an argument is invalid, or if the build would delete files.
  */
 export const parseOptions = (args: string[], cwd: string): { outDir: string; base: string } => {
   const { out, base = "/" } = parseArgs({
@@ -18,9 +18,7 @@ export const parseOptions = (args: string[], cwd: string): { outDir: string; bas
     );
   if (out === undefined) return { outDir: path.join(import.meta.dirname, "dist"), base };
   const outDir = path.resolve(cwd, out);
-  const entries = existsSync(outDir) ? readdirSync(outDir) : [];
-  // VitePress writes hashmap.json into every site.
-  if (entries.length > 0 && !entries.includes("hashmap.json"))
+  if (existsSync(outDir) && readdirSync(outDir).length > 0)
     throw new Error(
       `cannot build into ${outDir}, whose files would be deleted: use an empty or new directory`,
     );

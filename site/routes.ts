@@ -1,5 +1,6 @@
 /** Decides which files of the repository the site contains, and at which paths. */
-import { globSync, readFileSync, readdirSync, statSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { existsSync, globSync, readFileSync, readdirSync, statSync } from "node:fs";
 import path from "node:path";
 
 export const root = path.join(import.meta.dirname, "..");
@@ -19,9 +20,18 @@ export const toRoute = (file: string): string => {
 export const resolveLink = (file: string, link: string): string =>
   path.posix.join(path.posix.dirname(file), link).replace(/\/$/, "");
 
+/** An export of the source has only tracked files. In a checkout, others could contain a user's credentials. */
+const listTracked = (directory: string): string[] => {
+  const cwd = path.join(root, directory);
+  if (!existsSync(path.join(root, ".git"))) return readdirSync(cwd);
+  const files = execFileSync("git", ["ls-files", "-z"], { cwd, encoding: "utf8" }).split("\0");
+  const tracked = new Set(files.map((file) => file.split("/")[0]));
+  return readdirSync(cwd).filter((name) => tracked.has(name));
+};
+
 /** The entries of a directory, as paths from the repository's root. */
 export const listDirectory = (directory: string): string[] =>
-  readdirSync(path.join(root, directory))
+  listTracked(directory)
     .filter((name) => !/^(\.|node_modules$|__pycache__$)/.test(name))
     .map((name) => `${directory}/${name}`);
 

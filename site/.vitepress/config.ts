@@ -27,6 +27,7 @@ export default defineConfig({
   ignoreDeadLinks: true,
   markdown: markdownOptions,
   vite: {
+    publicDir: false,
     plugins: [
       {
         // The pages are outside this package, so Vite cannot find Vue from them. The renderer can, when it runs them.
