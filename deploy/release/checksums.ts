@@ -1,6 +1,6 @@
 /** The file `SHA256SUMS`, which lists the other files of a release. */
 import { hash } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 
 export const checksumsFile = "SHA256SUMS";
@@ -12,12 +12,14 @@ export const formatChecksums = (files: Record<string, Buffer | string>): string 
     .map(([name, content]) => `${sha256(content)}  ${name}\n`)
     .join("");
 
-/** Returns the names of the files in `directory` that are missing or differ from their checksums. */
+/** Returns the names of the files in `directory` that are missing, unlisted or differ from their checksums. */
 export const listDamagedFiles = (directory: string): string[] => {
   const list = path.join(directory, checksumsFile);
   if (!existsSync(list)) return [checksumsFile];
-  return [...readFileSync(list, "utf8").matchAll(/^(\S+) {2}(.+)$/gm)].flatMap(([, expected, name = ""]) => {
+  const lines = readFileSync(list, "utf8").matchAll(/^(\S+) {2}(.+)$/gm);
+  const expected = new Map([...lines].map(([, checksum, name = ""]) => [name, checksum]));
+  return [...new Set([...expected.keys(), ...readdirSync(directory)])].filter((name) => {
     const file = path.join(directory, name);
-    return existsSync(file) && sha256(readFileSync(file)) === expected ? [] : [name];
+    return name !== checksumsFile && !(existsSync(file) && sha256(readFileSync(file)) === expected.get(name));
   });
 };

@@ -61,7 +61,7 @@ const verifyFiles = (source: Source, fix: string): void =>
     const damaged = listDamagedFiles(directory).join(", ");
     if (damaged !== "")
       throw new ReleaseError(
-        `the release v${source.version} has missing or changed files (${damaged}): ${fix}`,
+        `the release v${source.version} has missing, changed or unlisted files (${damaged}): ${fix}`,
       );
     requireProvenance(
       path.join(directory, checksumsFile),
@@ -87,6 +87,6 @@ export const uploadRelease = (source: Source, directory: string): void => {
     run("gh", releaseCommand("create", source, "--draft", "--verify-tag", "--notes=See CHANGELOG.md."));
   const files = readdirSync(directory).map((name) => path.join(directory, name));
   run("gh", releaseCommand("upload", source, "--clobber", ...files));
-  verifyFiles(source, "run the workflow again");
+  verifyFiles(source, "delete them from the draft, and run the workflow again");
   run("gh", releaseCommand("edit", source, "--draft=false", `--prerelease=${source.version.includes("-")}`));
 };

@@ -1,11 +1,11 @@
 /** Publishes the image and the chart of a commit, and writes the release's files. */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { renderManifest } from "../render.ts";
 import { chartFile, downloadChart, packageChart, pushChart } from "./chart.ts";
 import { checksumsFile, formatChecksums } from "./checksums.ts";
 import { buildClients } from "./clients.ts";
-import { run } from "./commands.ts";
+import { ReleaseError, run } from "./commands.ts";
 import { pushImage, tagImage } from "./image.ts";
 import type { Registry, ReleaseOptions } from "./options.ts";
 import { findImage, hasChart, toDigest } from "./published.ts";
@@ -66,9 +66,15 @@ export const outputDirectory = ({ output }: ReleaseOptions, { checkout, version 
  * @throws ReleaseError if a build or push fails, or the registry has something else under the version.
  */
 export const publishRelease = (options: ReleaseOptions, source: Source, digest?: string): void => {
+  const directory = outputDirectory(options, source);
+  const has = (name: string) => existsSync(path.join(directory, name));
+  const taken = ["install.yaml", "image.txt", checksumsFile].find(has);
+  if (taken !== undefined && !has(`fenceline-${source.version}.tgz`))
+    throw new ReleaseError(
+      `cannot write to ${directory}, whose ${taken} is not from this release: give another --output`,
+    );
   const artifacts = withScratch((scratch) => publish(options, source, scratch, digest));
   const checksums = formatChecksums(artifacts);
-  const directory = outputDirectory(options, source);
   mkdirSync(directory, { recursive: true });
   for (const [name, content] of Object.entries({ ...artifacts, [checksumsFile]: checksums }))
     writeFileSync(path.join(directory, name), content);

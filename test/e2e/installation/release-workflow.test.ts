@@ -132,8 +132,16 @@ test.each([
   },
 );
 
-test("a draft with the files of two runs is published with those of one", async () => {
+test("a draft with a file that the workflow did not build is not published", async () => {
   await expect(checkAssets()).rejects.toThrow("did NOT match");
+  const extra = github.file("release/assets/extra.tgz");
+  writeFileSync(extra, "");
+  await expect(github.run()).rejects.toThrow("unlisted files (extra.tgz)");
+  expect(github.isPublished).toBe(false);
+  rmSync(extra);
+});
+
+test("a draft with the files of earlier runs is published with those of the last one", async () => {
   await interrupt("gh release edit");
   expect(github.isPublished).toBe(true);
   expect((await checkAssets()).match(/: OK$/gm)).toHaveLength(8);
@@ -168,13 +176,20 @@ test("a run after the publication succeeds and changes nothing", async () => {
 test("a published release that lacks the workflow's files fails the run, and is not changed", async () => {
   const assets = github.file("release/assets");
   rmSync(path.join(assets, "install.yaml"));
-  await expect(github.run()).rejects.toThrow("has missing or changed files (install.yaml)");
-  writeFileSync(path.join(assets, "SHA256SUMS"), "");
-  await expect(github.run()).rejects.toThrow("cannot verify the provenance");
+  await expect(github.run()).rejects.toThrow("has missing, changed or unlisted files (install.yaml)");
   rmSync(assets, { recursive: true });
   mkdirSync(assets);
-  await expect(github.run()).rejects.toThrow("has missing or changed files (SHA256SUMS)");
+  await expect(github.run()).rejects.toThrow("has missing, changed or unlisted files (SHA256SUMS)");
+  writeFileSync(path.join(assets, "SHA256SUMS"), "");
+  await expect(github.run()).rejects.toThrow("cannot verify the provenance");
   expect(listChanges(github)).toEqual([]);
+});
+
+test("a release does not overwrite the files of another directory", async () => {
+  const args = ["run", "release", "--", "--plain-http", "--output=deploy", releaseRegistry];
+  await expect(exec("npm", args, { cwd: checkout, env: runner.env })).rejects.toThrow(
+    "whose install.yaml is not from this release",
+  );
 });
 
 test("an image that has the commit's label but was built elsewhere is neither attested nor signed", async () => {
