@@ -93,12 +93,14 @@ export const levels: readonly Level[] = [
     packages: [databaseLibraries, applications],
     // Installers, restores and upgrades on every major version, migration tools, a released program, variants of
     // `dev --postgres`, a managed service's restrictions, gateway crashes, keys that a transaction blocks, a release's
-    // wheel and jar, and the rehearsals that wait for another server or a periodic check.
+    // wheel and jar, the TypeScript example, and the rehearsals that wait for another server or a periodic check.
     longRunOnly: [
       "test/postgres/client-builds.test.ts",
       "test/postgres/dev-databases.test.ts",
+      "test/postgres/dev-existing-data.test.ts",
       "test/postgres/dev-manifests.test.ts",
       "test/postgres/dev-roles.test.ts",
+      "test/postgres/examples/orders.test.ts",
       "test/postgres/gateway/process.test.ts",
       "test/postgres/keys/blocked.test.ts",
       "test/postgres/lifecycle/blue-green.test.ts",
@@ -164,13 +166,14 @@ export const levels: readonly Level[] = [
     needs: "cluster",
     usesBundle: true,
     packages: [applications],
-    // Harness and benchmark self-tests, monitoring, policies and schemas that rarely change, tests that wait for a
-    // periodic check or a certificate, and faults and request counts that simulation and unit tests also cover.
+    // Harness and benchmark self-tests, monitoring, doctor, policies and schemas that rarely change, tests that wait
+    // for a periodic check or a certificate, and faults and request counts that simulation and unit tests also cover.
     longRunOnly: [
       "test/cluster/active-label/rollback.test.ts",
       "test/cluster/alerts.test.ts",
       "test/cluster/api-priority/sustained.test.ts",
       "test/cluster/bench/clientgo.test.ts",
+      "test/cluster/cli/doctor.test.ts",
       "test/cluster/cli/kubeconfig.test.ts",
       "test/cluster/controller/namespaces.test.ts",
       "test/cluster/coordinator/counts.test.ts",
