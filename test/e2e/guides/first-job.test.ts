@@ -35,10 +35,13 @@ const prepareReader = async () => {
 
 const pythonGuide = "docs/guides/python.md";
 
+/** Other files use the namespace `shop`. */
+const inOwnNamespace = (text: string) => text.replaceAll("shop", "guide");
+
 /** Loads an image with the Python package, psycopg and the guide's `worker.py`. */
 const loadWorkerImage = async (name: string, directory: string) => {
   const worker = path.join(directory, "worker.py");
-  writeFileSync(worker, listBlocks(pythonGuide, "python")[0] ?? "");
+  writeFileSync(worker, inOwnNamespace(listBlocks(pythonGuide, "python")[0] ?? ""));
   const sources = (await installPythonPackages("langgraph")).map((packages) => `${packages}/.`);
   const archive = path.join(directory, "worker.tar");
   await writePythonImage(archive, name, [worker, ...sources]);
@@ -79,8 +82,7 @@ test("the Python guide's worker reaches a rejected write in pods", { timeout: 40
   await exec("psql", [url, "-c", table], { env });
 
   const follow = async (text: string) => {
-    // Other files use the namespace `shop`.
-    const block = readShellBlock(pythonGuide, text).replaceAll("shop", "guide");
+    const block = inOwnNamespace(readShellBlock(pythonGuide, text));
     const reader = { ...env, IMAGE: image, FENCELINE_DATABASE_URL: url };
     return (await runMarkdownCommands(block.replace("postgres.tutorial.svc", host), reader, cwd)).join("");
   };
