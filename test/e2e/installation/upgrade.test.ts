@@ -38,9 +38,11 @@ let shell: Awaited<ReturnType<typeof openGuideShell>>;
 
 /** Follows the guide, so that a released chart, or the next test file, starts on a cluster without Fenceline. */
 const uninstall = async () => {
-  if ((await helm(lab, ["list", "--short"])).trim() === "") return;
+  // An earlier file can leave the CRDs without a Helm release.
+  const crds = await lab.kubectl(["get", "crd", "-l=app.kubernetes.io/name=fenceline", "-o=name"]);
+  if (crds.trim() === "") return;
   await deleteTestNamespaces(lab);
-  await shell.run(guide, "helm uninstall");
+  if ((await helm(lab, ["list", "--short"])).trim() !== "") await shell.run(guide, "helm uninstall");
   // The API server stops enforcing the policy that protects the CRDs asynchronously.
   const dryRun = ["delete", "crd", "-l=app.kubernetes.io/name=fenceline", "--dry-run=server"];
   await until("the CRDs to be deletable", slowly.timeout, () => lab.kubectl(dryRun).catch(() => undefined));
