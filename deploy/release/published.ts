@@ -20,13 +20,16 @@ const metadata = z.record(z.string(), z.string()).nullish();
 const inspectedImage = z.object({ Digest: z.string(), Architecture: z.string(), Labels: metadata });
 const chartManifest = z.object({ annotations: metadata });
 
+/** The OCI errors MANIFEST_UNKNOWN and NAME_UNKNOWN, and Harbor's NOT_FOUND, as skopeo prints them. */
+const absence = /\b(?:(?:manifest|name) unknown|unknown: (?:artifact|repository) \S+ not found)\b/;
+
 /** Returns undefined only if the registry reports the name or tag as unknown. Another error must not lead to a push. */
 const inspect = (registry: Registry, reference: string, ...flags: string[]): unknown => {
   try {
     return JSON.parse(read("skopeo", ["inspect", tlsFlag(registry), ...flags, `docker://${reference}`]));
   } catch (error) {
     if (!(error instanceof ReleaseError)) throw error;
-    if (/\b(?:manifest|name) unknown\b/.test(error.message)) return undefined;
+    if (absence.test(error.message)) return undefined;
     const cause = /msg="(.+)"/.exec(error.message)?.[1]?.replaceAll("\\", "") ?? error.message;
     throw new ReleaseError(
       `cannot check whether ${reference} exists (${cause}): check the registry's name, skopeo login and --plain-http`,

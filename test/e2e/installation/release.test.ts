@@ -3,6 +3,7 @@
  * the installation page. The tests run in order: each continues from the state that the one before it leaves.
  */
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import {
   cpSync,
   existsSync,
@@ -13,6 +14,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
+import { createServer } from "node:http";
 import path from "node:path";
 import { Client } from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -123,6 +125,26 @@ test("builds nothing if it cannot read the registry", async () => {
   await expect(release(releaseRegistry)).rejects.toMatchObject({
     stdout: "",
     stderr: expect.stringMatching(/^error: cannot check whether \S+ exists .* --plain-http\n$/),
+  });
+});
+
+test.each([
+  [`artifact releases/fenceline:${releaseVersion} not found`, "charts/fenceline"],
+  ["repository releases/fenceline not found", "charts/fenceline"],
+  ["project releases not found", "fenceline"],
+])("if Harbor answers '%s' for the image and denies the chart, stops at %s", async (message, name) => {
+  await using harbor = createServer(({ url = "" }, response) => {
+    const [status, error] = url.includes("/charts/")
+      ? [403, { code: "DENIED" }]
+      : [404, { code: "NOT_FOUND", message }];
+    response.writeHead(url === "/v2/" ? 200 : status, { "content-type": "application/json" });
+    response.end(JSON.stringify({ errors: [error] }));
+  });
+  const [port] = await freePorts(1);
+  await once(harbor.listen(port, "127.0.0.1"), "listening");
+  const prefix = `127.0.0.1:${port}/releases`;
+  await expect(release("--plain-http", prefix)).rejects.toMatchObject({
+    stderr: expect.stringContaining(`cannot check whether ${prefix}/${name}:${releaseVersion} exists`),
   });
 });
 
