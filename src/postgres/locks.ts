@@ -4,6 +4,9 @@
  * Writers queue behind a lock request, and may lock the same objects in another order. So every wait is short, and one
  * that follows another lock ends well before `deadlock_timeout` could abort a writer. After a timeout all locks are
  * released, and the next round starts with the contended one.
+ *
+ * A concurrent index build holds its table and waits for older transactions to end. Once it waits for this one, a lock
+ * request could only make PostgreSQL abort the build and leave an invalid index, so the transaction fails instead.
  */
 import { z } from "zod";
 import { backoffMs } from "../core/backoff.ts";
@@ -37,9 +40,23 @@ export const tableLock = (table: string, mode: "share row exclusive" | "access e
     and (${mode} = 'access exclusive' or l.mode not in ('AccessShareLock', 'RowShareLock'))`,
 });
 
+/** A query for the index builds that hold a lock in `conflicts` and wait for the current transaction to end. */
+const waitingBuilds = (conflicts: string): string => `with locks as materialized (select * from pg_locks)
+  select l.pid from locks own
+    join locks w on (w.virtualxid = own.virtualxid or w.transactionid = own.transactionid) and not w.granted
+    join locks l on l.pid = w.pid and l.granted and l.mode = 'ShareUpdateExclusiveLock'
+  where own.pid = pg_backend_pid() and (${conflicts})`;
+
 /** A statement that locks tables in the same way from a script. `locks` is a query for table OIDs and lock modes. */
 export const lockTablesScript = (locks: string): string =>
-  fill(sqlFile("statements/lock-tables"), {}, { locks });
+  fill(
+    sqlFile("statements/lock-tables"),
+    {},
+    {
+      locks,
+      waiting_builds: waitingBuilds("l.relation in (select m.relid from fenceline.members(busy) m)"),
+    },
+  );
 
 /** Describes any lock on the guard's own objects. */
 export const guardLock = {
@@ -64,7 +81,7 @@ const describeBlockers = async (session: Session, conflicts: string): Promise<st
 
 /**
  * Runs `change` in the session's open transaction, and rolls it back and repeats it whenever a lock is not available.
- * @throws DatabaseError that names the oldest blocking sessions, after waiting for about `timeoutMs`.
+ * @throws DatabaseError that names the oldest blocking sessions, after waiting for about `timeoutMs`, or an index build.
  */
 export const withLocks = async <T>(
   session: Session,
@@ -79,6 +96,12 @@ export const withLocks = async <T>(
       waitMs: Math.ceil(Math.min(backoffMs(round, { baseMs: 2 * shortWaitMs, maxMs: maxWaitMs }), leftMs)),
     };
     const take = async (lock: BlockingLock): Promise<void> => {
+      const [builder] = await session(waitingBuilds(lock.conflicts));
+      if (builder !== undefined)
+        throw new DatabaseError(
+          "rejected",
+          `${where}: cannot lock ${lock.object}: session ${String(builder["pid"])} is running a statement such as CREATE INDEX CONCURRENTLY: no table was changed; retry after it ends`,
+        );
       current.lock = lock;
       await session(`${lock.text}; set local lock_timeout = ${shortWaitMs}`);
       current.waitMs = shortWaitMs;

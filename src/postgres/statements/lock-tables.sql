@@ -5,11 +5,18 @@ declare
   modes jsonb := (select jsonb_object_agg(l.relid, l.mode) from (select relid::oid, min(mode) as mode from (:locks) x (relid, mode) group by 1) l);
   tables regclass[] := array(select jsonb_object_keys(modes)::oid);
   busy regclass;
+  builder integer;
 begin
   for attempt in 1..10 loop
     begin
       perform set_config('lock_timeout', (150 * attempt)::text, true);
       foreach busy in array tables loop
+        -- A lock request would deadlock with a concurrent index build that waits for this transaction.
+        builder := (:waiting_builds limit 1);
+        if builder is not null then
+          raise object_in_use using hint = 'No table was changed. Run the script again after that statement ends.',
+            message = format('cannot lock table %s: session %s is running a statement such as CREATE INDEX CONCURRENTLY', busy, builder);
+        end if;
         execute format('lock table %s in %s mode', busy, modes ->> busy::oid::text);
         perform set_config('lock_timeout', '100', true);
       end loop;
