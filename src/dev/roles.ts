@@ -14,6 +14,7 @@ import type { RunningDriver } from "../boundary/definition.ts";
 import type { Boundary } from "../boundary/port.ts";
 import type { Database } from "../postgres/database.ts";
 import { DatabaseError } from "../postgres/errors.ts";
+import { tableLock, withLocks } from "../postgres/locks.ts";
 import { migrate } from "../postgres/schema.ts";
 import { sql } from "../postgres/sql.ts";
 import type { Clock } from "../runtime/clock.ts";
@@ -57,14 +58,45 @@ const restrictRole = `revoke postgres, fenceline_owner, fenceline_admin from dev
   alter default privileges grant all on sequences to developer;
   alter default privileges grant all on schemas to developer`;
 
+/** The row lock keeps two sessions from revoking one loan, which CREATE INDEX CONCURRENTLY commits before it ends. */
+const endLoan = `perform from pg_auth_members where (roleid, member) = ('fenceline_dev_owner'::regrole, 'developer'::regrole) for update;
+  if found then revoke fenceline_dev_owner from developer; end if`;
+
 /**
  * PostgreSQL has no privilege for ALTER TABLE or CREATE INDEX, so event triggers lend the owner's role to each such
  * statement. The DDL guard still rejects those that would weaken the guard. A loan blocks other loans until its
  * transaction ends, so it is limited to statements that name a guarded relation or a parent of one.
  */
+const defineLoan = `create or replace function fenceline_dev.lend_owner() returns event_trigger
+language plpgsql security definer set search_path = pg_catalog, pg_temp set client_min_messages = error as $fn$
+declare caller text; query text; begin
+  get diagnostics caller = pg_context;
+  -- The call stack quotes a statement that PL/pgSQL runs, but not one in an SQL function.
+  caller := substring(caller from '\\n(.*)');
+  query := concat_ws(' ', current_query(), caller);
+  if session_user <> 'developer' or tg_tag = 'CREATE TABLE' and query !~* 'partition\\s+of'
+    -- It fails after any write in its transaction.
+    or tg_tag = 'DROP INDEX' and query ~* 'index\\s+concurrently' then return;
+  elsif tg_event = 'ddl_command_end' then ${endLoan};
+  elsif exists (
+    -- A newly guarded table, with its indexes and sequences, can change owner while the statement waits for its lock.
+    with recursive triggered (id) as (select tgrelid from pg_trigger where tgname = 'fenceline_statement'),
+    guarded (id) as (select oid from pg_class where relowner = 'fenceline_dev_owner'::regrole
+      union select id from triggered union select indexrelid from pg_index join triggered on indrelid = id
+      union select objid from pg_depend join triggered on refobjid = id
+        where classid = 'pg_class'::regclass and refclassid = classid
+      union select inhparent from pg_inherits join guarded on inhrelid = id)
+    select from guarded join pg_class on oid = id where caller !~ '^SQL statement'
+      -- PostgreSQL truncates long names.
+      or query ~* concat('(?<!\\w)', regexp_replace(relname, '\\W', '\\\\W+', 'g'), case when octet_length(relname) < 60 then '(?!\\w)' end)
+  ) then grant fenceline_dev_owner to developer;
+  end if;
+end $fn$`;
+
+/** Sets up the loans. A kept database gets this release's function. */
 const allowMigrations = `do $do$ declare statement text; begin
   if to_regrole('fenceline_dev_owner') is null then create role fenceline_dev_owner role postgres; end if;
-  if to_regnamespace('fenceline_dev') is not null then return; end if;
+  if to_regnamespace('fenceline_dev') is not null then ${defineLoan}; return; end if;
   -- For fenceline guard verify. The probe changes no row.
   grant execute on function fenceline.probe to developer;
   -- The sequence of a new serial column belongs to the table's owner.
@@ -79,28 +111,7 @@ const allowMigrations = `do $do$ declare statement text; begin
     union all select format('grant usage on schema %I to fenceline_dev_owner', nspname) from pg_namespace
       where nspowner = 'developer'::regrole
   loop execute statement; end loop;
-  create function fenceline_dev.lend_owner() returns event_trigger
-  language plpgsql security definer set search_path = pg_catalog, pg_temp set client_min_messages = error as $fn$
-  declare caller text; query text; begin
-    get diagnostics caller = pg_context;
-    -- The call stack quotes a statement that PL/pgSQL runs, but not one in an SQL function.
-    caller := substring(caller from '\\n(.*)');
-    query := concat_ws(' ', current_query(), caller);
-    if session_user <> 'developer' or tg_tag = 'CREATE TABLE' and query !~* 'partition\\s+of'
-      -- It fails after any write in its transaction.
-      or tg_tag = 'DROP INDEX' and query ~* 'index\\s+concurrently' then return;
-    elsif tg_event = 'ddl_command_end' then
-      if exists (select from pg_auth_members where (roleid, member) = ('fenceline_dev_owner'::regrole, 'developer'::regrole))
-        then revoke fenceline_dev_owner from developer; end if;
-    elsif exists (
-      with recursive guarded (id) as (select oid from pg_class where relowner = 'fenceline_dev_owner'::regrole
-        union select inhparent from pg_inherits join guarded on inhrelid = id)
-      select from guarded join pg_class on oid = id where caller !~ '^SQL statement'
-        -- PostgreSQL truncates long names.
-        or query ~* concat('(?<!\\w)', regexp_replace(relname, '\\W', '\\\\W+', 'g'), case when octet_length(relname) < 60 then '(?!\\w)' end)
-    ) then grant fenceline_dev_owner to developer;
-    end if;
-  end $fn$;
+  ${defineLoan};
   ${["start", "end"]
     .map(
       (event) => `create event trigger fenceline_dev_${event} on ddl_command_${event}
@@ -110,25 +121,44 @@ const allowMigrations = `do $do$ declare statement text; begin
     .join("\n")}
 end $do$`;
 
+const guardedTables =
+  "select c.* from fenceline.guarded g cross join fenceline.members(g.relid) m join pg_class c on c.oid = m.relid";
+const needsTransfer = "c.relowner in ('developer'::regrole, 'postgres'::regrole)";
+
 /** An owner can disable the triggers of its table, or drop its schema. */
 const transferGuarded = `do $do$ declare statement text; begin
   -- A failed CREATE INDEX CONCURRENTLY has committed the loan.
-  if pg_has_role('developer', 'fenceline_dev_owner', 'MEMBER') then revoke fenceline_dev_owner from developer; end if;
+  ${endLoan};
   for statement in
-    with guarded as (select c.* from fenceline.guarded g cross join fenceline.members(g.relid) m join pg_class c on c.oid = m.relid)
+    with guarded as (${guardedTables})
     select format('alter table %s owner to fenceline_dev_owner; grant ${writePrivileges} on %1$s to developer;
         grant usage on schema %s to fenceline_dev_owner', c.oid::regclass, c.relnamespace::regnamespace)
         || coalesce((select string_agg(format('; grant all on sequence %s to developer', s.oid::regclass), '')
           from pg_depend d join pg_class s on s.oid = d.objid and s.relkind = 'S'
           where (d.classid, d.refclassid, d.refobjid) = (s.tableoid, s.tableoid, c.oid) and d.deptype in ('a', 'i')), '')
-      from guarded c where c.relowner in ('developer'::regrole, 'postgres'::regrole)
+      from guarded c where ${needsTransfer}
     union select format('alter schema %I owner to postgres; grant all on schema %1$I to developer, fenceline_dev_owner', n.nspname)
       from guarded c join pg_namespace n on n.oid = c.relnamespace where n.nspowner = 'developer'::regrole
   loop execute statement; end loop;
 end $do$`;
 
-const run = (database: Database, text: string) =>
-  database.run({ text, row: z.unknown() }, { lockMs: 2_000, withinMs: 60_000 });
+const limits = { lockMs: 2_000, withinMs: 60_000 };
+
+const run = (database: Database, text: string) => database.run({ text, row: z.unknown() }, limits);
+
+const transferOwnership = (database: Database): Promise<void> =>
+  database.session(
+    async (session) => {
+      await session("begin isolation level read committed");
+      await withLocks(session, { where: database.where, timeoutMs: limits.lockMs }, async (take) => {
+        const tables = `select c.oid::regclass::text as name from (${guardedTables}) c where ${needsTransfer}`;
+        for (const { name } of await session(tables)) await take(tableLock(String(name), "access exclusive"));
+        await session(transferGuarded);
+      });
+      await session("commit");
+    },
+    { withinMs: limits.withinMs },
+  );
 
 /** Installs the guard's schema and sets up `developer`. @throws DatabaseError */
 export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDatabase> =>
@@ -165,12 +195,10 @@ export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDat
 const transferBeforeVerify = (boundary: Boundary, superuser: DatabaseLogin, clock: Clock): Boundary => ({
   ...boundary,
   async verify(signal) {
-    await withLogin(superuser, clock, (database) => run(database, transferGuarded)).catch(
-      (error: unknown) => {
-        // The verification reports the remaining owner, and the next one tries again.
-        if (!(error instanceof DatabaseError)) throw error;
-      },
-    );
+    await withLogin(superuser, clock, transferOwnership).catch((error: unknown) => {
+      // The verification reports the remaining owner, and the next one tries again.
+      if (!(error instanceof DatabaseError)) throw error;
+    });
     return boundary.verify(signal);
   },
 });
