@@ -58,9 +58,10 @@ const restrictRole = `revoke postgres, fenceline_owner, fenceline_admin from dev
   alter default privileges grant all on sequences to developer;
   alter default privileges grant all on schemas to developer`;
 
-/** The row lock keeps two sessions from revoking one loan, which CREATE INDEX CONCURRENTLY commits before it ends. */
-const endLoan = `perform from pg_auth_members where (roleid, member) = ('fenceline_dev_owner'::regrole, 'developer'::regrole) for update;
-  if found then revoke fenceline_dev_owner from developer; end if`;
+/** CREATE INDEX CONCURRENTLY commits its loan, so two sessions can revoke it. Before PostgreSQL 16, the second fails. */
+const endLoan = `if exists (select from pg_auth_members where (roleid, member) = ('fenceline_dev_owner'::regrole, 'developer'::regrole)) then
+    begin revoke fenceline_dev_owner from developer; exception when internal_error then null; end;
+  end if`;
 
 /**
  * PostgreSQL has no privilege for ALTER TABLE or CREATE INDEX, so event triggers lend the owner's role to each such

@@ -91,9 +91,9 @@ test("a migration succeeds while dev takes over its table or ends its loan", asy
   await using worker = await openSession(await dev.readUrl());
   await using admin = await openSession(await dev.readAdminUrl());
   await using reader = await openSession(await dev.readAdminUrl());
-  const expectWait = (type: string) => {
+  const expectWait = (type: RegExp) => {
     const waits = () => admin.query("select locktype from pg_locks where not granted");
-    return expect.poll(async () => (await waits()).rows).toEqual([{ locktype: type }]);
+    return expect.poll(async () => (await waits()).rows).toEqual([{ locktype: expect.stringMatching(type) }]);
   };
   for (const [table, migration] of Object.entries({
     first: "alter table first add n int",
@@ -103,17 +103,17 @@ test("a migration succeeds while dev takes over its table or ends its loan", asy
     await admin.query(`select fenceline.guard('${table}', 'shop/${table}')`);
     await admin.query(`begin; alter table ${table} owner to fenceline_dev_owner`);
     const migrated = stateOf(worker.query(migration));
-    await expectWait("relation");
+    await expectWait(/relation/);
     await admin.query("commit");
     expect([migration, await migrated]).toEqual([migration, "00000"]);
   }
 
   await reader.query("begin isolation level repeatable read; select");
   const built = stateOf(worker.query("create index concurrently on first (n)"));
-  await expectWait("virtualxid");
+  await expectWait(/virtualxid/);
   await admin.query("begin; revoke fenceline_dev_owner from developer");
   await reader.query("commit");
-  await expectWait("transactionid");
+  await expectWait(/transactionid|object/);
   await admin.query("commit");
   expect(await built).toBe("00000");
 });
