@@ -1,6 +1,7 @@
 /** Changes to a guard beside CREATE INDEX CONCURRENTLY, which holds its table while it waits for older transactions. */
 import path from "node:path";
 import { afterAll, expect, inject, test } from "vitest";
+import { dropDdlGuard } from "../../src/postgres/schema/ddl-guard.ts";
 import { exec } from "../harness/local-cluster/exec.ts";
 import { serverPrograms } from "../harness/postgres-servers/installed.ts";
 import { startServer } from "../harness/postgres-servers/server.ts";
@@ -19,6 +20,13 @@ const changes: Record<string, (db: Application) => Promise<() => Promise<string>
   async "guard remove --all"(db) {
     await db.fence("items", "orders");
     return async () => (await db.guard("remove", "--all")).stderr;
+  },
+  async "the repair of a detached partition"(db) {
+    await db.owner.query(`drop table items; create table items (id int) partition by list (id);
+      alter table items attach partition orders default`);
+    await db.fence("items");
+    await db.admin.query(`${dropDdlGuard}; alter table items detach partition orders`);
+    return async () => (await db.guard("install")).stderr;
   },
   async "setup.sql"(db) {
     const directory = path.join(lab.folder, db.name);

@@ -15,6 +15,7 @@ import { conflictingTriggers } from "../../postgres/statements/foreign-objects.t
 import {
   configure,
   describeTable,
+  detachedTables,
   guardedResources,
   type GuardedTable,
   guardTable,
@@ -171,11 +172,14 @@ export const guardTables = (
       .filter(({ kind, closeWith }) => repairableKinds.has(kind) && !closeWith.startsWith("--"))
       .map(({ closeWith }) => closeWith);
     const settings = await applySettings(transaction, resource, change);
+    const detached = await transaction.run(detachedTables(resource));
     const outdated = await transaction.run(outdatedTables(resource, version));
     for (const table of outdated)
       await transaction.take(
         tableLock(tableText(table), table.drops ? "access exclusive" : "share row exclusive"),
       );
+    if (outdated.length > 0)
+      for (const { name } of detached) await transaction.take(tableLock(name, "access exclusive"));
     for (const table of outdated) await runOnTable(transaction, table, guardTable(table, resource));
     for (const text of new Set(repairs)) await transaction.run({ text, row: z.unknown() });
     return settings;

@@ -127,12 +127,17 @@ export const triggerChanges = (version: number, scope: TriggerScope): string => 
     join lateral (select p.pronamespace from pg_proc p where p.oid = t.tgfoid${scope.barrier}) p on p.pronamespace = 'fenceline'::regnamespace
 )`;
 
-/** Equivalent to `fenceline.detached_triggers`: the statements that drop the triggers of detached partitions. */
-export const detachedTriggers = (resource: string): string => String.raw`(
-  with recursive detached as (
-    select t.tgrelid as relid from pg_trigger t
+/** A query for the detached partitions that still have a resource's triggers. It omits their own partitions. */
+export const detachedPartitions = (
+  resource: string,
+): string => String.raw`select t.tgrelid as relid from pg_trigger t
       where t.tgname = 'fenceline_statement' and t.tgtype = 32 and t.tgargs = convert_to(${resource}, getdatabaseencoding()) || '\x00'
-        and not exists (select from pg_inherits i where i.inhrelid = t.tgrelid)
+        and not exists (select from pg_inherits i where i.inhrelid = t.tgrelid)`;
+
+/** Equivalent to `fenceline.detached_triggers`: the statements that drop the triggers of detached partitions. */
+export const detachedTriggers = (resource: string): string => `(
+  with recursive detached as (
+    ${detachedPartitions(resource)}
     union all select i.inhrelid from detached d join pg_inherits i on i.inhparent = d.relid
   )
   select format('drop trigger %I on %s', t.tgname, d.relid::regclass) as statement

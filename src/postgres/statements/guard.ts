@@ -2,7 +2,7 @@ import { escapeIdentifier } from "pg";
 import { z } from "zod";
 import type { Database } from "../database.ts";
 import { migrations } from "../migrations.ts";
-import { detachedTriggers, ownTable, triggerChanges } from "../schema/catalog-queries.ts";
+import { detachedPartitions, detachedTriggers, ownTable, triggerChanges } from "../schema/catalog-queries.ts";
 import { installedVersionSql } from "../schema/functions.ts";
 import { sql, type Statement } from "../sql.ts";
 
@@ -55,18 +55,27 @@ export const outdatedTables = (
   row: z.object({ schema: z.string(), name: z.string(), drops: z.boolean() }),
 });
 
+/** Lists, in SQL syntax, the detached partitions whose triggers `fenceline.guard` will drop. */
+export const detachedTables = (resource: string): Statement<{ name: string }> => ({
+  text: `select d.relid::regclass::text as name from (${detachedPartitions(sql`${resource}`)}) d order by 1`,
+  row: z.object({ name: z.string() }),
+});
+
 /** Lists resources that have at least one guarded table. */
 export const guardedResources: Statement<{ resource: string }> = {
   text: "select distinct resource from fenceline.guarded order by resource",
   row: z.object({ resource: z.string() }),
 };
 
-/** Lists tables that have the guard trigger but no registry entry, as after a restore into an already guarded database. */
+/**
+ * Lists tables that have the guard trigger but no registry entry, as after a restore into an already guarded database.
+ * A trigger for AFTER TRUNCATE alone marks a detached partition, which is no longer guarded.
+ */
 export const unlistedTables: Statement<TableName & { resource: string }> = {
   text: `select n.nspname as schema, c.relname as name,
       convert_from(substring(t.tgargs for length(t.tgargs) - 1), getdatabaseencoding()) as resource
     from pg_trigger t join pg_class c on c.oid = t.tgrelid join pg_namespace n on n.oid = c.relnamespace
-    where t.tgname = 'fenceline_statement' and t.tgnargs = 1
+    where t.tgname = 'fenceline_statement' and t.tgnargs = 1 and t.tgtype <> 32
       and t.tgfoid in (to_regprocedure('fenceline.judge()'), to_regprocedure('fenceline.judge_truncate()'))
       and not exists (select from fenceline.guarded g where g.relid = c.oid)
       and not exists (select from pg_inherits i where i.inhrelid = c.oid)

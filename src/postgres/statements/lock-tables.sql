@@ -6,10 +6,12 @@ declare
   tables regclass[] := array(select jsonb_object_keys(modes)::oid);
   busy regclass;
   builder integer;
+  -- A build that starts to wait for this block must not check for a deadlock before the wait has ended.
+  max_wait integer := (select least(s.setting::integer, 1000) * 1.5 from pg_settings s where s.name = 'deadlock_timeout');
 begin
   for attempt in 1..10 loop
     begin
-      perform set_config('lock_timeout', (150 * attempt)::text, true);
+      perform set_config('lock_timeout', least(150 * attempt, max_wait)::text, true);
       foreach busy in array tables loop
         -- A lock request would deadlock with a concurrent index build that waits for this transaction.
         builder := (:waiting_builds limit 1);

@@ -1,5 +1,6 @@
 /** The parts of the script of `fenceline init` that depend on the state of the database when it runs. */
 import { lockTablesScript } from "../locks.ts";
+import { detachedPartitions } from "../schema/catalog-queries.ts";
 import { migrations } from "../migrations.ts";
 import { advisoryGateClass } from "../schema/fragments.ts";
 import { installedVersionSql } from "../schema/functions.ts";
@@ -107,6 +108,7 @@ export const lockChangedTables = (
     [
       `select t::regclass::oid, 'share row exclusive' from (select current_setting('fenceline.tables')::json as j) s, json_array_elements_text(j -> 'tables') t
     where exists (select from fenceline.trigger_changes(t::regclass, j ->> 'resource'))`,
+      `select d.relid, 'access exclusive' from (${detachedPartitions("current_setting('fenceline.tables')::json ->> 'resource'")}) d`,
       ...others,
     ].join("\n    union all "),
   ),
