@@ -128,7 +128,7 @@ class Lock:
         self.may_have_committed = False  # If True, repeating the job can repeat a write.
         self._grant: dict[str, Any] = {}
         self._granted_at = 0.0
-        self._rejection: str | None = None
+        self._rejection: LockLost | None = None  # Its cause is the database's error.
         self._enclosing = _retried_locks.get()
         # Programs from 0.2.0 catch the driver's errors, and may retry a job that has committed on any LockError.
         self._translates_errors = False
@@ -257,7 +257,10 @@ class Lock:
 
     def _find_loss(self) -> LockLost | None:
         if self._rejection:
-            return LockLost("lost", self._rejection)
+            # Each thread gets its own exception, and a framework may raise any of them.
+            loss = LockLost(*self._rejection.args)
+            loss.__cause__ = self._rejection.__cause__
+            return loss
         if self._grant and self.ended.done() and self.ended.result().get("state") != "released":
             return LockLost("lost", self.ended.result().get("reason", "the connection closed or timed out"))
         return None

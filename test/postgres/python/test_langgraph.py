@@ -17,8 +17,10 @@ def test_rejects_a_paused_run_after_a_successor_on_the_same_pool(fenceline_dev, 
         return ["stale"]
 
     with create_pool(url, 1) as pool:
-        with pytest.raises(LockLost), lock("shop/threads", key) as old:
+        with pytest.raises(LockLost) as loss, lock("shop/threads", key) as old:
             build_graph(checkpointer(old, pool), key, pause).invoke(["one"], durability="sync")
+        # LangGraph writes from several threads, and raises the error of any of them.
+        assert "stale_fencing_token" in str(loss.value.__cause__)
         with lock("shop/threads", key) as held:
             assert build_graph(checkpointer(held, pool), key).invoke(["three"]) == MESSAGES
 

@@ -32,6 +32,9 @@ def test_rejects_a_paused_job_while_its_successor_uses_the_pool(fenceline_dev, b
             with pytest.raises(LockLost) as rejection:
                 write(begin, old, credit(key, 100))
             assert "stale_fencing_token" in str(rejection.value.__cause__)
+            with pytest.raises(LockLost) as later:
+                write(begin, old, credit(key, 100))
+            assert later.value.__cause__ is rejection.value.__cause__
             write(begin, new, credit(key, 10))
     assert read_balance() == 21
 

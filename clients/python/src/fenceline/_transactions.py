@@ -45,8 +45,10 @@ def _plan_entry(held: Lock, isolation: object) -> Generator[tuple[str, Values], 
             names = ", ".join(one["resource"] for one in granted)
             match _find_sqlstate(error):
                 case str(sqlstate) if sqlstate in _LOSS_REASONS:
-                    held._rejection, held.is_held = _LOSS_REASONS[sqlstate], False
-                    raise LockLost("lost", held._rejection) from error
+                    loss = LockLost("lost", _LOSS_REASONS[sqlstate])
+                    loss.__cause__ = error  # Before another thread can copy it.
+                    held._rejection, held.is_held = loss, False
+                    raise loss from error
                 case "FNC03" if len(locks) > 1:
                     locks.remove(one)  # Its boundary is elsewhere, so no table here needs its token.
                 case "FNC03" | "3F000":
