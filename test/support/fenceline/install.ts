@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { audience, leaderLease, systemAccount, systemNamespace } from "../../../src/api/names.ts";
@@ -238,7 +238,8 @@ export const workerToken = async (cluster: Cluster, namespace: string, sa: strin
     const review = await cluster.post("/apis/authorization.k8s.io/v1/subjectaccessreviews", { spec });
     return (JSON.parse(review) as { status: { allowed: boolean } }).status.allowed;
   });
-  const file = path.join(cluster.access.cache, `${namespace}-${sa}.token`);
+  // Each call has its own file, because a concurrent call would truncate a shared one while it is being read.
+  const file = path.join(await mkdtemp(path.join(cluster.access.cache, `${namespace}-${sa}-`)), "token");
   await writeFile(file, token, { mode: 0o600 });
   return file;
 };
