@@ -15,13 +15,12 @@ const fastClock: Clock = { ...systemClock, sleep: (ms, signal) => systemClock.sl
 
 const rounds = process.env["FENCELINE_LONG"] ? 10_000 : 1_000;
 
-it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, async () => {
+it(`memory stays flat over ${rounds} reconnects`, { timeout: 360 * rounds }, async () => {
   await using server = direct(cluster);
   await using through = await startProxy(cluster);
   const namespace = await cluster.namespace("reconnects");
   await churnLeases(server.client, namespace);
   let resumed = 0;
-  const wanted = Promise.withResolvers<void>();
   const heap: number[] = [];
   await using follower = follow(through.transport, namespace, {
     clock: fastClock,
@@ -31,14 +30,18 @@ it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, asy
         collect();
         heap.push(process.memoryUsage().heapUsed / 2 ** 20);
       }
-      if (resumed === rounds) wanted.resolve();
-      else setImmediate(() => through.proxy.wire.cut());
+      if (resumed < rounds) setImmediate(() => through.proxy.wire.cut());
     },
   });
   await follower.reflector.synced();
   await expect.poll(() => through.proxy.counts()["watch leases"]).toBe(1);
   through.proxy.wire.cut();
-  await wanted.promise;
+  // The rate depends on the files that run beside this one, so only a lack of progress fails early.
+  const countResumed = () => resumed;
+  for (let before = resumed; before < rounds; before = resumed)
+    await expect
+      .poll(countResumed, { timeout: 60_000, interval: 1_000, message: "the watch did not resume" })
+      .toBeGreaterThan(before);
   await waitUntilSynced(follower, server.client, namespace, 30_000);
   expect(follower.reflector.stats().interruptions).toBeGreaterThanOrEqual(rounds);
   expect(through.proxy.wire.connections()).toBeLessThanOrEqual(4);
