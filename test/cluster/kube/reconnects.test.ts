@@ -15,7 +15,7 @@ const fastClock: Clock = { ...systemClock, sleep: (ms, signal) => systemClock.sl
 
 const rounds = process.env["FENCELINE_LONG"] ? 10_000 : 1_000;
 
-it(`memory stays flat over ${rounds} reconnects`, { timeout: 360 * rounds }, async () => {
+it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, async () => {
   await using server = direct(cluster);
   await using through = await startProxy(cluster);
   const namespace = await cluster.namespace("reconnects");
