@@ -21,7 +21,7 @@ export interface Level {
   longRunOnly?: string[];
   /** The slowest files. They start first, so that the level does not end with one busy worker. */
   startFirst?: string[];
-  /** Soak tests. They keep both cores busy with many processes, so other files would time out beside them. */
+  /** Soak tests. They are CPU-bound for minutes, so they or the slowest files would time out if they overlapped. */
   startLast?: string[];
   vitest?: TestProjectInlineConfiguration["test"];
 }
@@ -222,6 +222,7 @@ export const levels: readonly Level[] = [
       "test/cluster/contract/kube-api.test.ts",
       "test/cluster/api-priority/flood.test.ts",
     ],
+    startLast: ["test/cluster/kube/reconnects.test.ts"],
     vitest: {
       globalSetup: ["test/harness/local-cluster/global-setup.ts"],
       // These tests spend half their time waiting for leases, backoff and restarts.
