@@ -120,6 +120,8 @@ test.concurrent.for(Object.entries(outages))(
     await expect.poll(() => readToken(holder), slowly).toBeDefined();
     const token = readToken(holder);
     const rival = await exec("rival", replicas.running[1]);
+    // `status.waiters` can still count the holder's own acquire, and `exec` gives up on a server that never responded.
+    await expect.poll(() => rival.stderr(), slowly).toContain("waiting for");
     await expect.poll(() => world.status(resource), slowly).toMatchObject({ waiters: 1 });
 
     const outage = await startOutage(cluster, replicas);
@@ -140,8 +142,8 @@ test.concurrent.for(Object.entries(outages))(
     expect((await world.events(resource)).join("\n")).not.toMatch(/LeaseExpired|BoundaryUnreachable/);
     expect(await world.write(guarded, token, "after the outage")).toBe("00000");
     await rm(running);
-    expect({ code: await holder.ended, stderr: holder.stderr() }).toMatchObject({ code: 0 });
-    expect({ code: await rival.ended, stderr: rival.stderr() }).toMatchObject({ code: 0 });
+    expect(await holder.ended, holder.stderr()).toBe(0);
+    expect(await rival.ended, rival.stderr()).toBe(0);
     expect(await world.write(guarded, token, "stale")).not.toBe("00000");
     hasPassed = true;
   },
