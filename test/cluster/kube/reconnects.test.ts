@@ -2,6 +2,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, it } from "vitest";
 import { type Clock, systemClock } from "../../../src/runtime/clock.ts";
+import { until } from "../../harness/local-cluster/process.ts";
 import { sharedCluster } from "../../harness/local-cluster/shared.ts";
 import { direct, follow, churnLeases, startProxy, waitUntilSynced } from "./world.ts";
 
@@ -27,6 +28,9 @@ it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, asy
     onResumed() {
       resumed++;
       if (resumed % (rounds / 10) === 0) {
+        // The test's own logs grow with every reconnect.
+        through.counts.length = 0;
+        follower.interruptions.length = 0;
         collect();
         heap.push(process.memoryUsage().heapUsed / 2 ** 20);
       }
@@ -37,11 +41,9 @@ it(`memory stays flat over ${rounds} reconnects`, { timeout: 120 * rounds }, asy
   await expect.poll(() => through.proxy.counts()["watch leases"]).toBe(1);
   through.proxy.wire.cut();
   // The rate depends on the files that run beside this one, so only a lack of progress fails early.
-  const countResumed = () => resumed;
-  for (let before = resumed; before < rounds; before = resumed)
-    await expect
-      .poll(countResumed, { timeout: 60_000, interval: 1_000, message: "the watch did not resume" })
-      .toBeGreaterThan(before);
+  // Vitest retains every `expect.poll` until the test ends, which would count as growth.
+  const waitForMore = (before: number) => until("the watch to resume", 60_000, () => resumed > before, 1_000);
+  for (let before = resumed; before < rounds; before = resumed) await waitForMore(before);
   await waitUntilSynced(follower, server.client, namespace, 30_000);
   expect(follower.reflector.stats().interruptions).toBeGreaterThanOrEqual(rounds);
   expect(through.proxy.wire.connections()).toBeLessThanOrEqual(4);
