@@ -166,20 +166,24 @@ export const levels: readonly Level[] = [
     needs: "cluster",
     usesBundle: true,
     packages: [applications],
-    // Harness and benchmark self-tests, monitoring, doctor, policies and schemas that rarely change, tests that wait
-    // for a periodic check or a certificate, and faults and request counts that simulation and unit tests also cover.
+    // Harness and benchmark self-tests, monitoring, doctor, health checks, policies and schemas that rarely change,
+    // variants of an upgrade, tests that wait for a periodic check, a certificate or a compaction, and faults and
+    // request counts that simulation and unit tests also cover.
     longRunOnly: [
       "test/cluster/active-label/rollback.test.ts",
       "test/cluster/alerts.test.ts",
+      "test/cluster/api-priority/flood.test.ts",
       "test/cluster/api-priority/sustained.test.ts",
       "test/cluster/bench/clientgo.test.ts",
       "test/cluster/cli/doctor.test.ts",
       "test/cluster/cli/kubeconfig.test.ts",
       "test/cluster/controller/namespaces.test.ts",
+      "test/cluster/contract/watch-expiry.test.ts",
       "test/cluster/coordinator/counts.test.ts",
       "test/cluster/coordinator/faults.test.ts",
       "test/cluster/coordinator/keys-upgrade.test.ts",
       "test/cluster/crds/fenced-sequence.test.ts",
+      "test/cluster/gitops/readiness.test.ts",
       "test/cluster/gitops/recovery.test.ts",
       "test/cluster/harness/crash.test.ts",
       "test/cluster/harness/lab.test.ts",
@@ -201,8 +205,10 @@ export const levels: readonly Level[] = [
       "test/cluster/postgres/outages.test.ts",
       "test/cluster/postgres/periodic-check.test.ts",
       "test/cluster/postgres/store-change.test.ts",
+      "test/cluster/upgrade/fields.test.ts",
       "test/cluster/upgrade/heartbeats.test.ts",
       "test/cluster/upgrade/image-repository.test.ts",
+      "test/cluster/upgrade/narrow-account.test.ts",
       "test/cluster/upgrade/on-demand.test.ts",
       "test/cluster/webhook/rotation.test.ts",
     ],
