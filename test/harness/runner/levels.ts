@@ -71,6 +71,8 @@ export const levels: readonly Level[] = [
       "test/sim/tasks.test.ts",
       "test/sim/mutants.test.ts",
       "test/sim/effects.test.ts",
+      "test/sim/keys/seeds.test.ts",
+      "test/sim/tolerance/seeds.test.ts",
     ],
     vitest: {
       // Simulations allocate many short-lived objects. A larger young generation avoids promoting them.
