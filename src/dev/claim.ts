@@ -17,7 +17,12 @@ export interface DirectoryLock {
 const createDirectory = (directory: string): void => {
   if (existsSync(directory)) return;
   createDirectory(path.dirname(directory));
-  mkdirSync(directory, { mode: 0o700 });
+  try {
+    mkdirSync(directory, { mode: 0o700 });
+  } catch (error) {
+    // Another instance may have created it since the check.
+    if (!existsSync(directory)) throw error;
+  }
 };
 
 /** Creates and locks the directory. A lock left by a dead process is replaced. @throws if `pid` is not a lock. */

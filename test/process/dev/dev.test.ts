@@ -54,6 +54,7 @@ interface Started {
 const start = async (...flags: string[]): Promise<Started> => {
   const run = fenceline(["dev", "-o", "json", ...flags], env);
   await expect.poll(() => run.stdout() + run.stderr(), { timeout: 60_000 }).toContain("\n");
+  if (run.stdout() === "") throw new Error(`fenceline dev did not start: ${run.stderr()}`);
   return { run, found: JSON.parse(run.stdout().split("\n")[0] ?? "") as DevServer };
 };
 
