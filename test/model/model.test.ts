@@ -24,7 +24,7 @@ describe("with all rules", options, () => {
 
 describe("without a rule", options, () => {
   // The model rarely changes, so the default run samples the rules and the long run checks all of them.
-  it.each(removals.filter((_, at) => long || at % 6 === 0))(
+  it.each(removals.filter((_, at) => long || at % 12 === 0))(
     "finds the documented violation: $rule",
     async (removal) => {
       const verdict = await check(removal.bounds, { removed: removal.rule, search: removal.search });

@@ -14,11 +14,12 @@ import { simulate } from "./simulate.ts";
 test("invariants hold for the first seed range", {
   timeout: searchTimeout,
 }, async () => {
-  const found = await searchSeeds(1, isLong ? 10_000 : 300);
+  const seeds = isLong ? 10_000 : 100;
+  const found = await searchSeeds(1, seeds);
   console.log(describeSearch(found));
   // The search is meaningful only if it exercised stale writes and takeovers.
-  expect(found.totals.staleRefused).toBeGreaterThan(500);
-  expect(found.totals.takeovers).toBeGreaterThan(2_000);
+  expect(found.totals.staleRefused).toBeGreaterThan(seeds * 2);
+  expect(found.totals.takeovers).toBeGreaterThan(seeds * 7);
 });
 
 test("produces an identical trace for the same seed", async () => {

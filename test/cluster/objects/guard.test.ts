@@ -21,6 +21,7 @@ import { boundaryContract } from "../../contract/boundary.ts";
 import { asFenceline } from "../crds/support.ts";
 import { createUser, lease, tokenAnnotations, waitForPermission } from "../policies/support.ts";
 import { addTeamLabel, startMutatingWebhook } from "./mutating-webhook.ts";
+import { isLongRun } from "../../support/long-run.ts";
 import { configMapRef, failureOf, fencedObjects, patiently, startObjectLab, withToken } from "./support.ts";
 
 const audit = await mkdtemp(path.join(tmpdir(), "fenceline-audit-"));
@@ -244,36 +245,37 @@ test("finalizers, garbage collection and namespace deletion need no token", asyn
     .toBe("");
 }, 180_000);
 
-test("helm upgrade skips a terminating or deleted namespace, and restores its Roles when it returns", async () => {
-  const lists = ["--set=guardedKinds.preview={configmaps}", "--set=secretNamespaces={preview}"];
-  const upgrade = (...flags: string[]) =>
-    world.runHelm("upgrade", "fenceline", chart, "-n", systemNamespace, "--reuse-values", ...flags);
-  const listRoles = (namespace: string) =>
-    lab.kubectl(["get", "roles,rolebindings", "-n", namespace, "-o=name"]);
-  for (const namespace of ["closing", "preview"]) await kubectl(`create namespace ${namespace}`);
-  await upgrade(...lists, "--set=guardedKinds.closing={configmaps}");
-  await kubectl('patch namespace closing -p {"metadata":{"finalizers":["example.com/a"]}}');
-  await kubectl("delete namespace closing preview --wait=false");
-  await expect.poll(() => kubectl("get namespace preview --ignore-not-found"), patiently).toBe("");
-  await expect.poll(() => listRoles("closing"), patiently).toBe("");
+if (isLongRun)
+  test("helm upgrade skips a terminating or deleted namespace, and restores its Roles when it returns", async () => {
+    const lists = ["--set=guardedKinds.preview={configmaps}", "--set=secretNamespaces={preview}"];
+    const upgrade = (...flags: string[]) =>
+      world.runHelm("upgrade", "fenceline", chart, "-n", systemNamespace, "--reuse-values", ...flags);
+    const listRoles = (namespace: string) =>
+      lab.kubectl(["get", "roles,rolebindings", "-n", namespace, "-o=name"]);
+    for (const namespace of ["closing", "preview"]) await kubectl(`create namespace ${namespace}`);
+    await upgrade(...lists, "--set=guardedKinds.closing={configmaps}");
+    await kubectl('patch namespace closing -p {"metadata":{"finalizers":["example.com/a"]}}');
+    await kubectl("delete namespace closing preview --wait=false");
+    await expect.poll(() => kubectl("get namespace preview --ignore-not-found"), patiently).toBe("");
+    await expect.poll(() => listRoles("closing"), patiently).toBe("");
 
-  const notes = await upgrade();
-  for (const namespace of ["closing", "preview"])
-    expect(notes).toContain(`WARNING: namespace ${namespace} is missing or terminating`);
-  expect(await listRoles("shop")).toContain("fenceline-objects");
+    const notes = await upgrade();
+    for (const namespace of ["closing", "preview"])
+      expect(notes).toContain(`WARNING: namespace ${namespace} is missing or terminating`);
+    expect(await listRoles("shop")).toContain("fenceline-objects");
 
-  await kubectl("create namespace preview");
-  expect(await upgrade()).not.toContain("namespace preview");
-  expect((await listRoles("preview")).match(/fenceline-\w+/g)).toEqual(
-    ["objects", "secrets", "objects", "secrets"].map((name) => `fenceline-${name}`),
-  );
+    await kubectl("create namespace preview");
+    expect(await upgrade()).not.toContain("namespace preview");
+    expect((await listRoles("preview")).match(/fenceline-\w+/g)).toEqual(
+      ["objects", "secrets", "objects", "secrets"].map((name) => `fenceline-${name}`),
+    );
 
-  // A dry run, because the other tests need the cluster-wide Roles. Skipping a namespace must not widen them.
-  const watching = await upgrade("--dry-run=server", "--set=watchNamespaces={closing}");
-  expect(watching).not.toMatch(/^ {2}name: fenceline-resources$/m);
-  for (const flags of [[], ["--is-upgrade"]])
-    expect(template(world.helm, [...lists, ...flags]).match(/namespace: "?preview/g)).toHaveLength(4);
-}, 180_000);
+    // A dry run, because the other tests need the cluster-wide Roles. Skipping a namespace must not widen them.
+    const watching = await upgrade("--dry-run=server", "--set=watchNamespaces={closing}");
+    expect(watching).not.toMatch(/^ {2}name: fenceline-resources$/m);
+    for (const flags of [[], ["--is-upgrade"]])
+      expect(template(world.helm, [...lists, ...flags]).match(/namespace: "?preview/g)).toHaveLength(4);
+  }, 180_000);
 
 test("an interrupted advance is completed, and a delayed one lowers no mark", async () => {
   const { boundary, write } = await guard("partial");

@@ -11,7 +11,6 @@ import {
   withNewToken,
   work,
 } from "../../support/e2e/workloads.ts";
-import { isLongRun } from "../../support/long-run.ts";
 
 const lab = sharedNodes({ concurrent: true });
 beforeAll(() => ensureInstalled(lab));
@@ -71,30 +70,29 @@ describe.concurrent("pod lifecycle", { timeout: 300_000 }, () => {
     await expect.poll(() => ns.log("standby"), slowly).toMatch(withNewToken("held", token));
   });
 
-  if (isLongRun)
-    test("a pod with a missing Secret yields its turn, a standby with a missing image takes none, and both run once repaired", async ({
-      expect,
-    }) => {
-      await using ns = await openWorkloads(lab);
-      await ns.suspend(true);
-      const envFrom = [{ secretRef: { name: "late" } }];
-      await ns.create("Job", "secret", {}, { containers: [shell("app", logStart, { envFrom })] });
-      const containers = [shell("app", work, { image: "busybox:typo", imagePullPolicy: "Never" })];
-      await ns.create("Job", "standby", { wait: "Start", "on-loss": "Report" }, { containers });
-      await expect.poll(() => ns.log("standby", agent), slowly).toContain("leaving the queue");
-      await ns.suspend(false);
-      const token = await ns.token("secret");
-      await ns.create("Job", "healthy", {}, { containers: [shell("app", logStart)] });
-      await expect.poll(() => ns.log("healthy"), slowly).toMatch(withNewToken("start", token));
-      await expect.poll(() => ns.get("events"), slowly).toContain("CreateContainerConfigError) for 5 s");
-      expect(await ns.log("standby", agent)).not.toContain('"msg":"granted"');
-      expect(await ns.fenceline("why", "r")).toContain("needs it but cannot run");
+  test("a pod with a missing Secret yields its turn, a standby with a missing image takes none, and both run once repaired", async ({
+    expect,
+  }) => {
+    await using ns = await openWorkloads(lab);
+    await ns.suspend(true);
+    const envFrom = [{ secretRef: { name: "late" } }];
+    await ns.create("Job", "secret", {}, { containers: [shell("app", logStart, { envFrom })] });
+    const containers = [shell("app", work, { image: "busybox:typo", imagePullPolicy: "Never" })];
+    await ns.create("Job", "standby", { wait: "Start", "on-loss": "Report" }, { containers });
+    await expect.poll(() => ns.log("standby", agent), slowly).toContain("leaving the queue");
+    await ns.suspend(false);
+    const token = await ns.token("secret");
+    await ns.create("Job", "healthy", {}, { containers: [shell("app", logStart)] });
+    await expect.poll(() => ns.log("healthy"), slowly).toMatch(withNewToken("start", token));
+    await expect.poll(() => ns.get("events"), slowly).toContain("CreateContainerConfigError) for 5 s");
+    expect(await ns.log("standby", agent)).not.toContain('"msg":"granted"');
+    expect(await ns.fenceline("why", "r")).toContain("needs it but cannot run");
 
-      await ns.kubectl("create", "secret", "generic", "late");
-      await expect.poll(() => ns.log("secret"), slowly).toMatch(withNewToken("start", token));
-      await ns.kubectl("set", "image", `pod/${await ns.podName("standby")}`, "app=busybox:1");
-      await expect.poll(() => ns.log("standby"), slowly).toMatch(withNewToken("held", token));
-    });
+    await ns.kubectl("create", "secret", "generic", "late");
+    await expect.poll(() => ns.log("secret"), slowly).toMatch(withNewToken("start", token));
+    await ns.kubectl("set", "image", `pod/${await ns.podName("standby")}`, "app=busybox:1");
+    await expect.poll(() => ns.log("standby"), slowly).toMatch(withNewToken("held", token));
+  });
 
   test("the lease is released when the token holders have exited, and the other containers finish", async ({
     expect,

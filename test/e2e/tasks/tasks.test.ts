@@ -10,7 +10,6 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
 import type { Shop } from "../../support/e2e/shop.ts";
 import { cutFromCoordinator } from "../../support/e2e/slow-holder.ts";
-import { isLongRun } from "../../support/long-run.ts";
 
 const lab = sharedNodes();
 const { openShop } = sharedInstallation(lab);
@@ -77,16 +76,15 @@ describe.concurrent("a task has one current attempt and commits each step once",
     expect(await end(expect, shop)).toEqual([expect.stringMatching(/^import-1 Moved Lease/), done]);
   });
 
-  if (isLongRun)
-    test("the worker briefly cannot reach the database", async ({ expect }) => {
-      const shop = await startTask();
-      await using cut = await (await shop.handle("import-1")).cut({ to: [sandboxAddress] });
-      await shop.renews(2);
-      await cut.heal();
-      expect(await end(expect, shop, { writers: ["import-1", "import-1"], token: "same" })).toEqual([
-        "import-1 Succeeded Completed",
-      ]);
-    });
+  test("the worker briefly cannot reach the database", async ({ expect }) => {
+    const shop = await startTask();
+    await using cut = await (await shop.handle("import-1")).cut({ to: [sandboxAddress] });
+    await shop.renews(2);
+    await cut.heal();
+    expect(await end(expect, shop, { writers: ["import-1", "import-1"], token: "same" })).toEqual([
+      "import-1 Succeeded Completed",
+    ]);
+  });
 
   test("the worker renews after a takeover", async ({ expect }) => {
     const shop = await startTask(report);
@@ -103,17 +101,16 @@ describe.concurrent("a task has one current attempt and commits each step once",
     expect(await end(expect, shop)).toEqual(["import-1 Moved LeaseExpired", done]);
   });
 
-  if (isLongRun)
-    test("two workers start at once", async ({ expect }) => {
-      const shop = await openShop(lease);
-      const env = bankEnv(shop);
-      await Promise.all([
-        shop.task("import", steps, { env }),
-        shop.job("rival", { task: "import", steps, env }),
-      ]);
-      await end(expect, shop, { token: "same" });
-      expect(await shop.turns()).toHaveLength(1);
-    });
+  test("two workers start at once", async ({ expect }) => {
+    const shop = await openShop(lease);
+    const env = bankEnv(shop);
+    await Promise.all([
+      shop.task("import", steps, { env }),
+      shop.job("rival", { task: "import", steps, env }),
+    ]);
+    await end(expect, shop, { token: "same" });
+    expect(await shop.turns()).toHaveLength(1);
+  });
 
   test("the worker reports success after a takeover", async ({ expect }) => {
     const shop = await startTask(report);

@@ -93,9 +93,10 @@ export const levels: readonly Level[] = [
     name: "postgres",
     needs: "postgres",
     packages: [databaseLibraries, applications],
-    // Installers, restores and upgrades on every major version, migration tools, a released program, variants of
-    // `dev --postgres`, a managed service's restrictions, gateway crashes, keys that a transaction blocks, a release's
-    // wheel and jar, the TypeScript example, and the rehearsals that wait for another server or a periodic check.
+    // Installers, restores and upgrades on every major version, migration and maintenance tools, a released program,
+    // variants of `dev --postgres`, a managed service's restrictions, gateway crashes, keys that a transaction blocks, a
+    // release's wheel and jar, the TypeScript example, and the rehearsals that wait for another server or a periodic
+    // check.
     longRunOnly: [
       "test/postgres/client-builds.test.ts",
       "test/postgres/dev-databases.test.ts",
@@ -109,6 +110,7 @@ export const levels: readonly Level[] = [
       "test/postgres/lifecycle/limits.test.ts",
       "test/postgres/lifecycle/patroni.test.ts",
       "test/postgres/lifecycle/pg-upgrade.test.ts",
+      "test/postgres/lifecycle/tools.test.ts",
       "test/postgres/majors.test.ts",
       "test/postgres/managed.test.ts",
       "test/postgres/migration-tools.test.ts",
@@ -169,16 +171,19 @@ export const levels: readonly Level[] = [
     usesBundle: true,
     packages: [applications],
     // Harness and benchmark self-tests, monitoring, doctor, health checks, policies and schemas that rarely change,
-    // variants of an upgrade, tests that wait for a periodic check, a certificate or a compaction, and faults and
-    // request counts that simulation and unit tests also cover.
+    // variants of an upgrade, tests that wait for a periodic check, a certificate or a compaction, commands that also
+    // run against `fenceline dev`, and faults and request counts that simulation and unit tests also cover.
     longRunOnly: [
       "test/cluster/active-label/rollback.test.ts",
       "test/cluster/alerts.test.ts",
       "test/cluster/api-priority/flood.test.ts",
       "test/cluster/api-priority/sustained.test.ts",
       "test/cluster/bench/clientgo.test.ts",
+      "test/cluster/cli/cli.test.ts",
       "test/cluster/cli/doctor.test.ts",
+      "test/cluster/cli/key-history.test.ts",
       "test/cluster/cli/kubeconfig.test.ts",
+      "test/cluster/controller/deleted-objects.test.ts",
       "test/cluster/controller/namespaces.test.ts",
       "test/cluster/contract/watch-expiry.test.ts",
       "test/cluster/coordinator/counts.test.ts",
@@ -245,10 +250,12 @@ export const levels: readonly Level[] = [
     packages: [applications],
     // Installation lifecycles, failovers, node loss and kubelet restarts take minutes, and the holder tests already
     // exercise the sandbox's fault injection. Lower levels test the gateway, S3 and the CLI on the same real servers.
+    // `pods/jobs` represents the lifecycle of a pod, and `tasks/workloads` represents tasks.
     longRunOnly: [
       "test/e2e/boundaries/gateway.test.ts",
       "test/e2e/boundaries/s3.test.ts",
       "test/e2e/cli/command-line.test.ts",
+      "test/e2e/guides/migration-hook.test.ts",
       "test/e2e/installation/chart-platforms.test.ts",
       "test/e2e/installation/helm-lifecycle.test.ts",
       "test/e2e/installation/installation.test.ts",
@@ -257,12 +264,14 @@ export const levels: readonly Level[] = [
       "test/e2e/installation/upgrade.test.ts",
       "test/e2e/pods/active-standby-faults.test.ts",
       "test/e2e/pods/active-standby.test.ts",
+      "test/e2e/pods/lifecycle.test.ts",
       "test/e2e/pods/matrix.test.ts",
       "test/e2e/pods/nodes.test.ts",
       "test/e2e/pods/outage.test.ts",
       "test/e2e/pods/restarts.test.ts",
       "test/e2e/sandbox/checkouts.test.ts",
       "test/e2e/sandbox/faults.test.ts",
+      "test/e2e/tasks/tasks.test.ts",
     ],
     // The files that call `sharedNodes({ concurrent: true })`. They must be adjacent to overlap.
     startFirst: [
