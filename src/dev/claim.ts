@@ -1,9 +1,17 @@
 /** Locks a directory for one process with a `pid` file. */
-import { existsSync, linkSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
 import { messageOf } from "../core/message.ts";
 import { errorCode } from "../core/unknown.ts";
-import { readOptionalFile } from "../postgres/machine.ts";
 import { isAlive } from "../holder/dev-discovery.ts";
 
 export interface DirectoryLock {
@@ -25,6 +33,46 @@ const createDirectory = (directory: string): void => {
   }
 };
 
+/** The PID in a lock file, 0 if the file names no process, or undefined if there is no such file. */
+const readOwner = (file: string): number | undefined => {
+  let pid: number;
+  try {
+    pid = Number(readFileSync(file, "utf8"));
+  } catch (error) {
+    const stats = lstatSync(file, { throwIfNoEntry: false });
+    if (errorCode(error) === "ENOENT" && !stats?.isSymbolicLink()) return undefined;
+    pid = stats?.isDirectory() ? Number.NaN : 0;
+  }
+  if (!Number.isInteger(pid))
+    throw new Error(`${file} was not written by fenceline dev: move it, or use another directory`);
+  return pid;
+};
+
+/** Publishes `own`, which contains this process's PID, as `file`. Returns the PID of a live process that was first. */
+const lockFile = (file: string, own: string): number | undefined => {
+  for (;;) {
+    try {
+      // A hard link publishes the complete file atomically.
+      linkSync(own, file);
+      return undefined;
+    } catch (error) {
+      if (errorCode(error) !== "EEXIST") throw error;
+    }
+    const other = readOwner(file);
+    if (other === undefined) continue;
+    if (other === process.pid) return undefined;
+    if (other > 0 && isAlive(other)) return other;
+    // Several processes can find the same dead owner. Only the one that locks `next` may replace it.
+    const next = `${file}.next`;
+    const successor = lockFile(next, own);
+    if (readOwner(file) === other) {
+      if (successor === undefined) renameSync(next, file);
+      return successor;
+    }
+    if (successor === undefined) rmSync(next);
+  }
+};
+
 /** Creates and locks the directory. A lock left by a dead process is replaced. @throws if `pid` is not a lock. */
 export const lockDirectory = (directory: string): DirectoryLock => {
   try {
@@ -36,22 +84,8 @@ export const lockDirectory = (directory: string): DirectoryLock => {
   const own = `${file}.${process.pid}`;
   writeFileSync(own, String(process.pid), { mode: 0o600 });
   try {
-    for (;;) {
-      try {
-        // A hard link publishes the complete file atomically.
-        linkSync(own, file);
-        return { ownerPid: undefined, end: () => rmSync(file, { force: true }) };
-      } catch (error) {
-        if (errorCode(error) !== "EEXIST") throw error;
-      }
-      // The file may have been removed in the meantime.
-      const other = Number(readOptionalFile(file) ?? "");
-      if (!Number.isInteger(other))
-        throw new Error(`${file} was not written by fenceline dev: move it, or use another directory`);
-      if (other === process.pid) return { ownerPid: undefined, end: () => rmSync(file, { force: true }) };
-      if (other > 0 && isAlive(other)) return { ownerPid: other, end: () => {} };
-      rmSync(file, { force: true });
-    }
+    const ownerPid = lockFile(file, own);
+    return { ownerPid, end: ownerPid === undefined ? () => rmSync(file, { force: true }) : () => {} };
   } finally {
     rmSync(own, { force: true });
   }
