@@ -63,7 +63,7 @@ const lockFile = (file: string, own: string): number | undefined => {
     if (other === process.pid) return undefined;
     if (other > 0 && isAlive(other)) return other;
     // Several processes can find the same dead owner. Only the one that locks `next` may replace it.
-    const next = `${file}.next`;
+    const next = `${file}.fenceline-takeover`;
     const successor = lockFile(next, own);
     if (readOwner(file) === other) {
       if (successor === undefined) renameSync(next, file);

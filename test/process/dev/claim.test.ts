@@ -70,7 +70,7 @@ it("gives the lock of a dead process to one of two rivals", { timeout: 60_000 },
 });
 
 it("replaces a lock after another process died while replacing it", async () => {
-  for (const name of ["pid", "pid.next"]) await writeFile(path.join(root, name), deadPid());
+  for (const name of ["pid", "pid.fenceline-takeover"]) await writeFile(path.join(root, name), deadPid());
   expect(lockDirectory(root).ownerPid).toBeUndefined();
   expect(await readdir(root)).toEqual(["pid"]);
   expect(await readFile(path.join(root, "pid"), "utf8")).toBe(String(process.pid));
