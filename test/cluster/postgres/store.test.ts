@@ -22,7 +22,7 @@ const stores = ["Status", "PostgreSQL"] as const;
 const acquireAndRelease = async (namespace: string, resource: Resource): Promise<bigint> => {
   const caller = await world.caller(namespace);
   const response = await caller.acquire(resource, { waitMs: 20_000 });
-  expect(response).toMatchObject({ status: 200 });
+  if (response.status !== 200) throw new Error(`the acquire failed: ${JSON.stringify(response.body)}`);
   await caller.release(resource, heldBy(response));
   return BigInt(String(response.body["token"]));
 };
@@ -42,12 +42,15 @@ const removeAll = async ({ namespace }: Guarded) => {
 
 describe("PostgreSQL token store", { timeout: 150_000 }, () => {
   it("issues increasing tokens across controller and database crashes", async () => {
-    const { resource, namespace } = await world.guarded({ tokens: { store: "PostgreSQL", reserve: 2 } });
+    const guarded = await world.guarded({ tokens: { store: "PostgreSQL", reserve: 2 } });
+    const { resource, namespace } = guarded;
     const tokens: bigint[] = [];
     for (let round = 0; round < 3; round += 1) tokens.push(await acquireAndRelease(namespace, resource));
     expect(await ceiling(resource)).toBe("4");
     await Promise.all([world.crash(), world.server.restart("immediate")]);
     await world.reconnect();
+    // Ready is still true from before the crash, and grants fail until the controller reopens the boundary.
+    await expect.poll(() => world.write(guarded, String(tokens.at(-1)), "open"), eventually).toBe("00000");
     await world.ready(resource);
     for (let round = 0; round < 2; round += 1) tokens.push(await acquireAndRelease(namespace, resource));
     expect(tokens).toEqual(tokens.toSorted((a, b) => Number(a - b)));
