@@ -9,7 +9,7 @@ import { chart, template } from "../../deploy/render.ts";
 import { injectLabel } from "../../src/api/injection.ts";
 import { releaseVersion } from "../../src/api/release.ts";
 import { gatewayConfig } from "../../src/api/config/gateway.ts";
-import { buildTools } from "../harness/local-cluster/build.ts";
+import { installHelm } from "../harness/local-cluster/binaries.ts";
 import { sharedCluster } from "../harness/local-cluster/shared.ts";
 import { chartNodeOptions } from "../support/fenceline/install.ts";
 import { installAndEnforcePolicies } from "./policies/support.ts";
@@ -22,8 +22,8 @@ let served: string;
 let base: ReadonlySet<string>;
 
 beforeAll(async () => {
-  [{ helm }, directory, served] = await Promise.all([
-    buildTools(),
+  [helm, directory, served] = await Promise.all([
+    installHelm(),
     mkdtemp(path.join(tmpdir(), "fenceline-chart-")),
     cluster.namespace("served"),
     installAndEnforcePolicies(cluster),

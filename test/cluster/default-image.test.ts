@@ -11,10 +11,10 @@ import { chart, template } from "../../deploy/render.ts";
 import { controllerConfig } from "../../src/api/config/controller.ts";
 import { imageRepository } from "../../src/api/injection.ts";
 import { releaseVersion } from "../../src/api/release.ts";
-import { buildTools } from "../harness/local-cluster/build.ts";
+import { installHelm } from "../harness/local-cluster/binaries.ts";
 
 const root = path.join(import.meta.dirname, "../..");
-const { helm } = await buildTools();
+const helm = await installHelm();
 const withGateway = "--set=database.existingSecret=central,gateway.enabled=true";
 const listPolicies = (text: string) => text.match(/(?<=imagePullPolicy: )\w+/g);
 /** The agent, the controller and the gateway. */

@@ -5,7 +5,7 @@ import { template } from "../../../deploy/render.ts";
 import { activeLabel, activeStandbyLabel } from "../../../src/api/active-label.ts";
 import { systemAccount, systemNamespace, systemService } from "../../../src/api/names.ts";
 import { injectionWebhook } from "../../../src/manifests/webhook.ts";
-import { buildTools } from "../../harness/local-cluster/build.ts";
+import { installHelm } from "../../harness/local-cluster/binaries.ts";
 import type { ExecError } from "../../harness/local-cluster/exec.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { until } from "../../harness/local-cluster/process.ts";
@@ -46,7 +46,7 @@ const patchAsController = (pod: string, patch: object, ...flags: string[]) =>
 const labels = (changed: object) => ({ metadata: { labels: changed } });
 
 beforeAll(async () => {
-  [lab, { helm }] = await Promise.all([borrowInstalled(), buildTools()]);
+  [lab, helm] = await Promise.all([borrowInstalled(), installHelm()]);
   controller = await startController(lab, { config: { activeStandby: true, injection } });
   [namespace = ""] = (await readyResource(lab, { lease })).split("/");
   permission = template(helm, [

@@ -8,7 +8,7 @@ import { expect, onTestFinished } from "vitest";
 import { template } from "../../../deploy/render.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 import { startApi } from "../../harness/local-cluster/api.ts";
-import { buildTools } from "../../harness/local-cluster/build.ts";
+import { installHelm } from "../../harness/local-cluster/binaries.ts";
 import { administrator } from "../../harness/local-cluster/component.ts";
 import type { Lab } from "../../harness/local-cluster/lab.ts";
 import { until } from "../../harness/local-cluster/process.ts";
@@ -59,7 +59,7 @@ export const connectAs = async (lab: Lab, namespace: string, sa: string) => {
 
 /** Applies or deletes the objects that `apiPriority.enabled` adds to the chart, and waits until that takes effect. */
 export const setPriority = async (lab: Lab, isEnabled: boolean): Promise<void> => {
-  const { helm } = await buildTools();
+  const helm = await installHelm();
   const input = template(helm, ["--set=apiPriority.enabled=true", "--show-only=templates/api-priority/*"]);
   const command = isEnabled ? ["apply", "--server-side"] : ["delete", "--ignore-not-found"];
   await lab.kubectl([...command, "-f", "-"], { input });

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { stringify } from "yaml";
-import { findAssets } from "../../harness/local-cluster/api.ts";
+import { findAssets } from "../../harness/local-cluster/binaries.ts";
 import { makeCertificate } from "../../harness/fault-proxy/certificate.ts";
 import { inheritedEnv } from "../../support/cli/process.ts";
 import { script } from "../../support/cli/script.ts";

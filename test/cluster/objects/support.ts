@@ -12,7 +12,7 @@ import { makeTransport } from "../../../src/kube/transport.ts";
 import type { Transport } from "../../../src/kube/types.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { type ApiOptions, startApi } from "../../harness/local-cluster/api.ts";
-import { buildTools } from "../../harness/local-cluster/build.ts";
+import { installHelm } from "../../harness/local-cluster/binaries.ts";
 import { childEnvironment } from "../../harness/local-cluster/config.ts";
 import { ExecError, exec } from "../../harness/local-cluster/exec.ts";
 import { until } from "../../harness/local-cluster/process.ts";
@@ -56,7 +56,7 @@ export const withToken = (transport: Transport, resource: string, token: bigint)
 export const startObjectLab = async (guardedKinds: Record<string, string[]>, options?: ApiOptions) => {
   const cleanup = new AsyncDisposableStack();
   afterAll(() => cleanup.disposeAsync());
-  const { helm } = await buildTools();
+  const helm = await installHelm();
   const lab = cleanup.use(await startApi(options));
   const { proxy, client } = cleanup.use(await connect(lab));
   const environment = (kubeconfig = lab.kubeconfig) =>

@@ -6,7 +6,7 @@ import { parse, parseAllDocuments } from "yaml";
 import { installManifest, template } from "../../../deploy/render.ts";
 import { releaseVersion } from "../../../src/api/release.ts";
 import { chartValues } from "../../../src/manifests/values.ts";
-import { buildTools } from "../../harness/local-cluster/build.ts";
+import { installHelm } from "../../harness/local-cluster/binaries.ts";
 import { exec } from "../../harness/local-cluster/exec.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { ensureInstalled } from "../../support/e2e/installation.ts";
@@ -33,7 +33,7 @@ const lab = sharedNodes();
 let helm: string;
 
 beforeAll(async () => {
-  ({ helm } = await buildTools());
+  helm = await installHelm();
   await ensureInstalled(lab);
 });
 

@@ -1,5 +1,5 @@
 import path from "node:path";
-import { buildKube, type ProgressReporter } from "./build.ts";
+import { findAssets } from "./binaries.ts";
 import { newRun } from "./cluster.ts";
 import {
   type ComponentFlags,
@@ -19,17 +19,13 @@ import { freePorts } from "./ports.ts";
 export interface ApiOptions {
   /** Extra flags, for example `["--min-request-timeout=5"]`. */
   flags?: ComponentFlags;
-  /** Directory with etcd, kube-apiserver and kubectl. Defaults to KUBEBUILDER_ASSETS, then a source build. */
+  /** Directory with etcd, kube-apiserver and kubectl. Default: `findAssets()`. */
   assets?: string;
   /** Type-checks admission policies, which takes about 7 s of CPU time for each installation. */
   checksPolicyTypes?: boolean;
   /** Name of the cluster's directory. Default: random. */
   id?: string;
 }
-
-/** Returns the directory of Kubernetes binaries, building them if needed. */
-export const findAssets = async (say?: ProgressReporter): Promise<string> =>
-  process.env["KUBEBUILDER_ASSETS"] || buildKube(say);
 
 /**
  * Starts etcd, the API server and, if available, the controller manager on free loopback ports. Does not require root.

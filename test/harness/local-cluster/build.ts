@@ -1,17 +1,14 @@
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdtemp, readFile, readdir, rename, rm, stat, symlink, utimes } from "node:fs/promises";
+import { mkdtemp, readFile, readdir, rename, rm, stat, utimes } from "node:fs/promises";
 import path from "node:path";
 import {
   ClusterError,
   cacheDirectory,
   childEnvironment,
   compileFlags,
-  components,
   goEnvironment,
-  goFlags,
   moduleDirectory,
-  versions,
 } from "./config.ts";
 import { exec } from "./exec.ts";
 import { withLock } from "./lock.ts";
@@ -35,13 +32,15 @@ export const checkGo = async (): Promise<{ version: string; platform: string }> 
     env: goEnv(),
   }).catch((error: Error) => {
     const why = "code" in error && error.code === "ENOENT" ? "there is no go in PATH" : error.message;
-    throw new ClusterError(`the test cluster is built with Go: ${why}; ${install}`);
+    throw new ClusterError(`Go compiles etcd, the launcher and test programs: ${why}; ${install}`);
   });
   const [version = "", os = "", arch = ""] = response.trim().split("\n");
   const [major = 0, minor = 0] = number(version.replace("go", ""));
   const [wantedMajor = 0, wantedMinor = 0] = number(wanted);
   if (major < wantedMajor || (major === wantedMajor && minor < wantedMinor))
-    throw new ClusterError(`the test cluster is built with Go: ${version} is too old; ${install}`);
+    throw new ClusterError(
+      `Go compiles etcd, the launcher and test programs: ${version} is too old; ${install}`,
+    );
   return { version, platform: `${os}/${arch}` };
 };
 
@@ -122,9 +121,6 @@ export const cached = async (
   );
 };
 
-const runGo = (say: ProgressReporter, what: string, args: string[]) =>
-  withProgress(what, say, () => exec("go", args, { cwd: moduleDirectory, env: goEnv() }));
-
 /** Names and contents of a Go module's source files. go.sum covers its dependencies. */
 const sources = async (folder: string): Promise<string[]> => {
   const files = (await readdir(folder)).filter((file) => /\.go$|^go\.(mod|sum)$/.test(file)).toSorted();
@@ -132,76 +128,27 @@ const sources = async (folder: string): Promise<string[]> => {
   return [...files, ...texts];
 };
 
-/** Builds and caches a Go program. Returns the binary's path. */
+interface BuildOptions {
+  say?: ProgressReporter;
+  /** The main package's directory in the module. Default: the module's root. */
+  subdirectory?: string;
+  linkerFlags?: readonly string[];
+}
+
+/** Builds and caches a program of the Go module in `directory`. Returns the binary's path. */
 export const buildProgram = async (
   name: string,
-  folder: string,
-  say: ProgressReporter = reportToStderr,
+  directory: string,
+  { say = reportToStderr, subdirectory = ".", linkerFlags = [] }: BuildOptions = {},
 ): Promise<string> => {
   const go = await checkGo();
-  const flags = [...compileFlags, "-ldflags", "-s -w"];
-  const parts = [...(await sources(folder)), go.version, go.platform, ...flags];
+  const cwd = path.join(directory, subdirectory);
+  const flags = [...compileFlags, "-ldflags", ["-s", "-w", ...linkerFlags].join(" ")];
+  const parts = [...(await sources(directory)), ...(await sources(cwd)), go.version, go.platform, ...flags];
   const made = await cached(name, parts, say, async (stagingDirectory) => {
     await withProgress(`building ${name}`, say, () =>
-      exec("go", ["build", ...flags, "-o", path.join(stagingDirectory, name), "."], {
-        cwd: folder,
-        env: goEnv(),
-      }),
+      exec("go", ["build", ...flags, "-o", path.join(stagingDirectory, name), "."], { cwd, env: goEnv() }),
     );
   });
   return path.join(made, name);
-};
-
-/** Builds and caches Kubernetes and etcd. Returns a directory in the KUBEBUILDER_ASSETS layout. */
-export const buildKube = async (say: ProgressReporter = reportToStderr): Promise<string> => {
-  const go = await checkGo();
-  const parts = [
-    ...(await sources(moduleDirectory)),
-    ...(await sources(path.join(moduleDirectory, "kubectl"))),
-    go.version,
-    go.platform,
-    ...goFlags,
-    ...components,
-    JSON.stringify(goEnvironment),
-  ];
-  return cached("kube", parts, say, async (folder) => {
-    await runGo(
-      say,
-      "step 1 of 3: fetching the Go modules of Kubernetes and etcd (about 30 s the first time)",
-      ["mod", "download"],
-    );
-    await runGo(
-      say,
-      `step 2 of 3: building Kubernetes ${versions.kubernetes} and etcd (about 4 minutes the first time)`,
-      ["build", ...goFlags, "-o", path.join(folder, "kube"), "."],
-    );
-    await runGo(say, "step 3 of 3: building kubectl", ["build", ...goFlags, "-o", `${folder}/`, "./kubectl"]);
-    for (const component of components) await symlink("kube", path.join(folder, component));
-  });
-};
-
-/** Builds CoreDNS and Helm. They share the Kubernetes Go module so that common dependencies compile once. */
-export const buildTools = async (
-  say: ProgressReporter = reportToStderr,
-): Promise<{ coredns: string; helm: string }> => {
-  const go = await checkGo();
-  const dns = path.join(moduleDirectory, "coredns");
-  const parts = [
-    ...(await sources(moduleDirectory)),
-    ...(await sources(dns)),
-    go.version,
-    go.platform,
-    ...goFlags,
-    JSON.stringify(goEnvironment),
-  ];
-  const folder = await cached("tools", parts, say, (stagingDirectory) =>
-    withProgress("building CoreDNS and Helm (about a minute after Kubernetes)", say, async () => {
-      const packages = ["./coredns", "helm.sh/helm/v4/cmd/helm"];
-      await exec("go", ["build", ...goFlags, "-o", `${stagingDirectory}/`, ...packages], {
-        cwd: moduleDirectory,
-        env: goEnv(),
-      });
-    }),
-  );
-  return { coredns: path.join(folder, "coredns"), helm: path.join(folder, "helm") };
 };

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { startApi } from "./api.ts";
-import { buildKube } from "./build.ts";
+import { findAssets } from "./binaries.ts";
 import { Cluster, type ClusterAccess, newRun } from "./cluster.ts";
 import { ClusterError } from "./config.ts";
 import { ExecError, exec } from "./exec.ts";
@@ -124,12 +124,12 @@ const openKind = async (): Promise<Opened> => {
   return { access, close: end };
 };
 
-/** Finds kubectl in KUBEBUILDER_ASSETS or PATH, or builds it. Callers always pass the kubeconfig and context. */
+/** Finds kubectl in KUBEBUILDER_ASSETS or PATH, or installs it. Callers always pass the kubeconfig and context. */
 const findKubectl = async (): Promise<string> => {
   const assets = process.env["KUBEBUILDER_ASSETS"];
   if (assets) return path.join(assets, "kubectl");
   const own = await exec("kubectl", ["version", "--client"]).catch(() => undefined);
-  return own === undefined ? path.join(await buildKube(), "kubectl") : "kubectl";
+  return own === undefined ? path.join(await findAssets(), "kubectl") : "kubectl";
 };
 
 const resolveAccess = async (given: {

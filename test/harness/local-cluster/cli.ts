@@ -16,9 +16,9 @@ import { loadImage } from "../../support/e2e/installation.ts";
 import { releaseVersion } from "../../../src/api/release.ts";
 import { cacheSiteGenerator, installReleaseTools } from "../local-registry/install.ts";
 import { buildImage, repository } from "./image.ts";
-import { findAssets, startApi } from "./api.ts";
+import { startApi } from "./api.ts";
 import { inside, runInSandbox, startSandbox, currentSandbox } from "./sandbox.ts";
-import { buildTools } from "./build.ts";
+import { buildCoreDns, findAssets, installHelm } from "./binaries.ts";
 import { Cluster } from "./cluster.ts";
 import { ClusterError, checkoutId, childEnvironment, labsDirectory } from "./config.ts";
 import { livingOwner, removeLeftovers } from "./lab-directory.ts";
@@ -84,7 +84,7 @@ const up = async ({ nodes }: { nodes: number }): Promise<void> => {
   if (lacking.length > 0) throw new ClusterError(describeMissing(lacking));
   await findAssets();
   if (nodes > 0) {
-    await buildTools();
+    await Promise.all([buildCoreDns(), installHelm()]);
     await buildImage(tag);
   }
   await removeLeftovers();

@@ -2,33 +2,13 @@ import { createHash } from "node:crypto";
 import os from "node:os";
 import path from "node:path";
 
-/** Versions and build flags are defined only here, because different flags force a full rebuild. */
-export const versions = { kubernetes: "1.35.4" } as const;
-
 /** Directory of the Go module. */
 export const moduleDirectory = import.meta.dirname;
-
-const stamp = (name: string) => `-X ${name}.gitVersion=v${versions.kubernetes}`;
 
 export const goEnvironment = { CGO_ENABLED: "0", GOFLAGS: "-buildvcs=false" } as const;
 
 /** Omits debug information. The standard library keeps its default flags so that its cached build is reused. */
 export const compileFlags: readonly string[] = ["-trimpath", "-gcflags=all=-dwarf=false", "-gcflags=std="];
-
-export const goFlags: readonly string[] = [
-  ...compileFlags,
-  "-ldflags",
-  `-s -w ${stamp("k8s.io/component-base/version")} ${stamp("k8s.io/client-go/pkg/version")}`,
-];
-
-export const components = [
-  "etcd",
-  "kube-apiserver",
-  "kube-controller-manager",
-  "kube-scheduler",
-  "kubelet",
-  "kube-proxy",
-] as const;
 
 /** Where built binaries are kept from run to run. */
 export const cacheDirectory = (): string =>

@@ -1,8 +1,7 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
-import { findAssets } from "./api.ts";
 import { currentSandbox } from "./sandbox.ts";
-import { buildTools } from "./build.ts";
+import { buildCoreDns, findAssets } from "./binaries.ts";
 import { newRun } from "./cluster.ts";
 import { ClusterError } from "./config.ts";
 import {
@@ -86,7 +85,7 @@ export const startNodes = async ({ nodes = 1, flags = {}, id }: NodesOptions = {
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > 9)
     throw new ClusterError(`a cluster has 1 to 9 nodes, not ${nodes}`);
   const assets = await findAssets();
-  const { coredns } = await buildTools();
+  const coredns = await buildCoreDns();
   const folder = await makeLabDirectory(id);
   const pki = new Pki(path.join(folder, "pki"));
   const plane: ControlPlane = {

@@ -1,7 +1,7 @@
 /** Builds any missing test cluster binaries. Intended to run in the background. */
-import { findAssets } from "./api.ts";
-import { buildTools } from "./build.ts";
+import { buildCoreDns, findAssets, installHelm } from "./binaries.ts";
 
 const quiet = () => {};
 await findAssets(quiet);
-await buildTools(quiet);
+await installHelm();
+await buildCoreDns(quiet);

@@ -1,8 +1,7 @@
 import { type StdioOptions, spawn } from "node:child_process";
 import { readlinkSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { buildTools } from "./build.ts";
-import { findAssets } from "./api.ts";
+import { buildCoreDns, findAssets, installHelm } from "./binaries.ts";
 import { ClusterError, childEnvironment, moduleDirectory } from "./config.ts";
 import { cgroupOf, makeLabDirectory, removeLab } from "./lab-directory.ts";
 import { buildDependencyLayer } from "./image.ts";
@@ -42,7 +41,7 @@ export const startSandbox = async (
   const lacking = await missing("nodes");
   if (lacking.length > 0) throw new ClusterError(describeMissing(lacking));
   await findAssets();
-  await buildTools();
+  await Promise.all([buildCoreDns(), installHelm()]);
   await buildDependencyLayer();
   const folder = await makeLabDirectory(options.id);
   const env = {

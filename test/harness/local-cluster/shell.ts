@@ -1,5 +1,5 @@
 import path from "node:path";
-import { buildTools } from "./build.ts";
+import { installHelm } from "./binaries.ts";
 import type { ClusterAccess } from "./cluster.ts";
 import { childEnvironment } from "./config.ts";
 
@@ -8,7 +8,7 @@ export const shellEnvironment = async (
   access: ClusterAccess,
   { helm = true } = {},
 ): Promise<NodeJS.ProcessEnv> => {
-  const programs = [access.kubectl, ...(helm ? [(await buildTools()).helm] : [])];
+  const programs = [access.kubectl, ...(helm ? [await installHelm()] : [])];
   return childEnvironment({
     KUBECONFIG: access.kubeconfig,
     KUBECACHEDIR: path.join(access.cache, "kubectl-cache"),

@@ -13,7 +13,7 @@ import {
 import path from "node:path";
 import { freePorts } from "../local-cluster/ports.ts";
 import { until } from "../local-cluster/process.ts";
-import { installFromConda } from "../seaweedfs/install.ts";
+import { installFromConda } from "../conda.ts";
 import { type Lab, runProgram, serverEnvironment, serverUser, type User } from "./lab.ts";
 
 const timeoutMs = 120_000;

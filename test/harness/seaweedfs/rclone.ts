@@ -1,6 +1,6 @@
 /** Copies objects with rclone, as an operator would to back up or move a bucket. */
 import { exec } from "../local-cluster/exec.ts";
-import { installFromConda } from "./install.ts";
+import { installFromConda } from "../conda.ts";
 import { credentialsOf } from "./server.ts";
 
 export const installRclone = (): Promise<string> => installFromConda("rclone", "1.73.3", "rclone");

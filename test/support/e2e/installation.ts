@@ -6,7 +6,7 @@ import path from "node:path";
 import { parse, stringify } from "yaml";
 import { systemNamespace } from "../../../src/api/names.ts";
 import { releaseVersion } from "../../../src/api/release.ts";
-import { buildTools } from "../../harness/local-cluster/build.ts";
+import { installHelm } from "../../harness/local-cluster/binaries.ts";
 import { childEnvironment } from "../../harness/local-cluster/config.ts";
 import { ExecError, exec } from "../../harness/local-cluster/exec.ts";
 import { type Fault, Faults } from "../../harness/local-cluster/faults.ts";
@@ -23,7 +23,7 @@ export const release = "fenceline";
 export const helm = async (lab: NodesLab, args: readonly string[]): Promise<string> => {
   const home = path.join(lab.folder, "helm");
   return exec(
-    (await buildTools()).helm,
+    await installHelm(),
     [...args, "--kubeconfig", lab.kubeconfig, "--kube-context", lab.context, "--namespace", systemNamespace],
     {
       env: childEnvironment({

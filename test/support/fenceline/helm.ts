@@ -6,7 +6,7 @@ import { mkdtemp } from "node:fs/promises";
 import path from "node:path";
 import { chart } from "../../../deploy/render.ts";
 import { systemNamespace } from "../../../src/api/names.ts";
-import { buildTools } from "../../harness/local-cluster/build.ts";
+import { installHelm } from "../../harness/local-cluster/binaries.ts";
 import type { Cluster } from "../../harness/local-cluster/cluster.ts";
 import { childEnvironment } from "../../harness/local-cluster/config.ts";
 import { exec } from "../../harness/local-cluster/exec.ts";
@@ -19,7 +19,7 @@ export const runHelm = async (
 ): Promise<string> => {
   const home = path.join(cluster.access.cache, "helm");
   const target = ["--kubeconfig", cluster.kubeconfig, "--kube-context", cluster.context];
-  return exec((await buildTools()).helm, [...args, ...target, "--namespace", namespace], {
+  return exec(await installHelm(), [...args, ...target, "--namespace", namespace], {
     env: childEnvironment({
       HELM_CACHE_HOME: home,
       HELM_CONFIG_HOME: home,

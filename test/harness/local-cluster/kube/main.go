@@ -1,5 +1,4 @@
-// Command kube is every Kubernetes server that the tests start, and etcd, in one binary.
-// The name it is called by chooses the component; so symlinks to it and kubectl make a KUBEBUILDER_ASSETS folder.
+// Command kube contains every Kubernetes server that the long run starts. The name of its symlink selects the server.
 package main
 
 import (
@@ -9,7 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
-	"go.etcd.io/etcd/server/v3/etcdmain"
 	"k8s.io/component-base/cli"
 	_ "k8s.io/component-base/logs/json/register"
 	_ "k8s.io/component-base/metrics/prometheus/clientgo"
@@ -31,10 +29,6 @@ var components = map[string]func() *cobra.Command{
 
 func main() {
 	name := filepath.Base(os.Args[0])
-	if name == "etcd" {
-		etcdmain.Main(os.Args)
-		return
-	}
 	command, known := components[name]
 	if !known {
 		fmt.Fprintf(os.Stderr, "kube: no component is called %q\n", name)
