@@ -20,7 +20,8 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-// dc53770 released version 1, 158f451 versions 2 and 3, 388092f versions 4 and 5, and 3850b29e version 6.
+// dc53770 released version 1, 158f451 versions 2 and 3, 388092f versions 4 and 5, 3850b29e version 6,
+// and 45b9972f version 7.
 test.for([
   [1, "28290f04f8aa49ba9a38da72ace9e17dec3dfcbc5025a03e4964c9052e819d00"],
   [2, "56833f8f31f1588ba25fc2d8dbea9f267d7290e7665d8048daf09446c890d221"],
@@ -28,6 +29,7 @@ test.for([
   [4, "bc187ed92c973196d95e5f71b2b76e73199dfbd6b85f238a5d74d1d631164a38"],
   [5, "484687baf20991aadb74e52daaa0564fc828167b87b6646fde604809712b2c39"],
   [6, "1f1f66cb783e1cfbcde057425554de90ae8d4e5f5ba9c80276c763f9cbcac628"],
+  [7, "1e01fe88a5000f4dad8f84ae831fca19dbb8991438b8f8921a92d0f46221bc5a"],
 ] as const)("the checksum of released schema version %i never changes", ([version, checksum]) => {
   const text = migrations[version - 1]?.statements.join("\n;\n") ?? "";
   expect(createHash("sha256").update(text).digest("hex")).toBe(checksum);

@@ -178,6 +178,7 @@ test.each(releasedCommits)(
       annotations: { "fenceline.dev/on-loss": "Report" },
     });
     await orders.writes("holder");
+    const releasedSchema = await readSchemaVersion(db);
     await orders.job("waiter", { container, steps: 3 });
     await expect
       .poll(() => orders.container("waiter", "fenceline-agent"), slowly)
@@ -199,7 +200,7 @@ test.each(releasedCommits)(
     await shell.run(guide, "helm upgrade");
     await expectControllers(currentImage);
     await expectAllUndisturbed();
-    expect(await readSchemaVersion(db)).toBeLessThan(migrations.length);
+    expect(await readSchemaVersion(db)).toBe(releasedSchema);
 
     await shell.run(guide, "guard install");
     expect(await readSchemaVersion(db)).toBe(migrations.length);

@@ -7,7 +7,7 @@ import { buildCheckout } from "./image.ts";
 
 const root = path.join(import.meta.dirname, "../../..");
 
-export const releasedCommits = ["dc53770", "158f451", "388092f", "3850b29e"] as const;
+export const releasedCommits = ["dc53770", "158f451", "388092f", "3850b29e", "45b9972f"] as const;
 
 /** Every user of these commits pushed an image to a repository of their own. */
 export const releasedRepository = "localhost/platform/own-build";
