@@ -1,5 +1,5 @@
 import { defineConfig } from "vitest/config";
-import { filePattern, levels } from "./test/harness/runner/levels.ts";
+import { filePatterns, levels } from "./test/harness/runner/levels.ts";
 import { SlowFirstSequencer } from "./test/harness/runner/sequencer.ts";
 
 const isLongRun = process.env["FENCELINE_LONG"] === "1";
@@ -11,7 +11,7 @@ export default defineConfig({
     projects: levels.map((level, groupOrder) => ({
       test: {
         name: level.name,
-        include: [filePattern(level)],
+        include: filePatterns(level),
         exclude: ["**/node_modules/**", ...(isLongRun ? [] : (level.longRunOnly ?? []))],
         setupFiles: level.isFast ? ["test/harness/runner/forbid-subprocesses.ts"] : [],
         sequence: { groupOrder },

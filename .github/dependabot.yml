@@ -17,7 +17,7 @@ updates:
 
   # These directories provide particular major versions of Node, TypeScript and PostgreSQL.
   - package-ecosystem: npm
-    directories: [/test/tools/consumers, /test/tools/postgres]
+    directories: [/test/tools/consumers]
     schedule: { interval: monthly }
     commit-message: { prefix: test }
     ignore:

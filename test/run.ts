@@ -1,18 +1,25 @@
 /**
- * `npm test`: runs every check, then every test level that this machine supports. See `--help`.
+ * `npm test` and `npm run test:integration`. See `--help`.
  *
- * An unsupported level is reported with the reason, and fails if CI is set. A failure does not stop the run. The last
- * line, `N passed, N failed`, counts all tests plus one per check.
+ * A selected test that cannot run is a failure. A failure does not stop the run. The last line, `N passed, N failed`,
+ * counts all tests plus one per check.
  */
 import { constants, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
-import { childEnvironment } from "./harness/local-cluster/config.ts";
+import { ClusterError, childEnvironment } from "./harness/local-cluster/config.ts";
+import { describeMissing, missing } from "./harness/local-cluster/requirements.ts";
 import { checks, runCheck } from "./harness/runner/checks.ts";
 import { forwardSignals, prebuildCluster, runCommand } from "./harness/runner/command.ts";
-import { levels, root } from "./harness/runner/levels.ts";
-import { isStrict, thisMachine } from "./harness/runner/machine.ts";
-import { help, parseOptions, type RunOptions } from "./harness/runner/options.ts";
-import { closingLine, describeResult, exitCode, type Result, strict } from "./harness/runner/report.ts";
+import { levels, root, selectFiles } from "./harness/runner/levels.ts";
+import { installPrerequisites } from "./harness/runner/machine.ts";
+import { help, integrationLevels, parseOptions, type RunOptions } from "./harness/runner/options.ts";
+import {
+  closingLine,
+  countFailures,
+  describeResult,
+  exitCode,
+  type Result,
+} from "./harness/runner/report.ts";
 import { forgetPass, hashSourceTree, readPass, recordPass } from "./harness/runner/resume.ts";
 import { runLevel } from "./harness/runner/run-level.ts";
 
@@ -33,19 +40,38 @@ const runStep = async (step: Step, options: RunOptions, env: NodeJS.ProcessEnv):
   const tree = options.filter ? undefined : hashSourceTree();
   if (!options.filter) forgetPass(step.name, env);
   const result = await step.run();
-  if (result.failed > 0) forgetPass(step.name, env);
+  if (countFailures(result) > 0) forgetPass(step.name, env);
   if (receivedSignal() === undefined) recordPass(result, tree, env);
-  return isStrict(env) ? strict(result) : result;
+  return result;
+};
+
+/** Installs the prerequisites that it can, and prints the others, before any test starts. */
+const prepareLevels = async (options: RunOptions, env: NodeJS.ProcessEnv): Promise<Step[]> => {
+  const selected = levels.filter(
+    (level) => options.steps.includes(level.name) && selectFiles(level, options).length > 0,
+  );
+  await installPrerequisites(selected.flatMap(({ needs }) => needs ?? []));
+  const steps: Step[] = [];
+  for (const level of selected) {
+    const lacking = level.needs ? await missing(level.needs) : [];
+    if (lacking.length > 0) {
+      const extent = lacking.every(({ isPartial }) => isPartial) ? "Some tests of the" : "The";
+      console.log(`${extent} ${level.name} level will fail without these prerequisites:`);
+      console.log(`  ${describeMissing(lacking, "\n  ")}`);
+    }
+    steps.push({ name: level.name, run: () => runLevel(level, selectFiles(level, options), lacking, env) });
+  }
+  return steps;
 };
 
 const runSteps = async (options: RunOptions, env: NodeJS.ProcessEnv): Promise<number> => {
-  const machine = thisMachine(options.setup);
-  const filters = options.filter ?? [""];
   const steps: Step[] = [
-    ...checks.map((check) => ({ name: check.name, run: () => runCheck(check, env) })),
-    ...levels.map((level) => ({ name: level.name, run: () => runLevel(level, filters, machine, env) })),
-  ].filter(({ name }) => options.steps.includes(name));
-  const needsCluster = options.steps.includes("cluster") || options.steps.includes("e2e");
+    ...checks
+      .filter(({ name }) => options.steps.includes(name))
+      .map((check) => ({ name: check.name, run: () => runCheck(check, env) })),
+    ...(await prepareLevels(options, env)),
+  ];
+  const needsCluster = steps.some(({ name }) => name === "cluster" || name === "e2e");
   const cancelPrebuild = needsCluster ? prebuildCluster(env) : undefined;
 
   const results: Result[] = [];
@@ -61,9 +87,13 @@ const runSteps = async (options: RunOptions, env: NodeJS.ProcessEnv): Promise<nu
     results.push(result);
     console.log(describeResult(result));
   }
+  cancelPrebuild?.();
   const failures = results.flatMap((result) => result.failures ?? []);
   if (failures.length > 0) console.log(`\n== failed tests\n${failures.join("\n")}`);
-  console.log(`\n== all\n${results.map(describeResult).join("\n")}\n\n${closingLine(results)}`);
+  console.log(`\n== all\n${results.map(describeResult).join("\n")}`);
+  if (!options.level && !options.integration && !options.long)
+    console.log(`\nnpm run test:integration runs these levels: ${integrationLevels.join(", ")}`);
+  console.log(`\n${closingLine(results)}`);
   const levelNames = levels.map(({ name }) => name);
   return exitCode(results, levelNames);
 };
@@ -91,4 +121,9 @@ const main = async (): Promise<number> => {
   return options.watch ? watch(options, env) : runSteps(options, env);
 };
 
-process.exitCode = await main();
+process.exitCode = await main().catch((error: unknown) => {
+  // An external test cluster is configured incorrectly.
+  if (!(error instanceof ClusterError)) throw error;
+  console.error(error.message);
+  return 2;
+});

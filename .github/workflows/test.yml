@@ -23,7 +23,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        level: [checks, unit, contract, process, sim, model, postgres, sdk, s3, cluster, e2e]
+        level: [checks, unit, contract, process, sim, guard, system, model, postgres, sdk, s3, cluster, e2e]
     # .ci/packages names Debian 12 packages. Nodes need namespaces, cgroups and a /tmp that is not an overlay.
     container:
       image: golang:1.26-bookworm

@@ -109,11 +109,13 @@ describe("Hold, OnGrant", () => {
     await db.advance(resource, 9_223_372_036_854_775_807n);
     expect(await oneStatement(table, resource, "9223372036854775807")).toBe("00000");
     expect(await db.mark(resource)).toMatchObject({ granted: "9223372036854775807" });
+    const { rows } = await db.admin.query("show server_version_num");
     for (const [text, state] of [
       ["0", "22023"],
       ["-1", "22023"],
       ["1e3", "22P02"],
-      ["0x2a", "22P02"],
+      // PostgreSQL 16 added hexadecimal integers, so this is the stale token 42 there.
+      ["0x2a", Number(rows[0].server_version_num) < 160_000 ? "22P02" : "FNC01"],
       ["9223372036854775808", "22003"],
     ] as const)
       expect([text, await oneStatement(table, resource, text)]).toEqual([text, state]);

@@ -7,7 +7,7 @@ import { migrations } from "../../src/postgres/migrations.ts";
 import { migrate } from "../../src/postgres/schema.ts";
 import { dropDdlGuard } from "../../src/postgres/schema/ddl-guard.ts";
 import { type Lab, makeLab } from "../harness/postgres-servers/lab.ts";
-import { hasClients, programsOf } from "../harness/postgres-servers/majors.ts";
+import { programsOf } from "../harness/postgres-servers/majors.ts";
 import { startManagedServer } from "../harness/postgres-servers/managed.ts";
 import type { PostgresServer } from "../harness/postgres-servers/server.ts";
 import { initDatabase } from "../support/postgres/init.ts";
@@ -56,8 +56,7 @@ const expectDdlGuard = async (db: Database) => {
   expect([code, output]).toEqual([0, expect.not.stringContaining(withoutDdlGuard)]);
 };
 
-// Only conda-forge's PostgreSQL has the headers for the hook.
-describe.runIf(hasClients)("a managed service", () => {
+describe("a managed service", () => {
   beforeAll(async () => {
     const stack = new AsyncDisposableStack();
     lab = stack.use(await makeLab(programsOf(18)));

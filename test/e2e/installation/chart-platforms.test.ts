@@ -8,6 +8,7 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
 import { helm, roll, upgrade } from "../../support/e2e/installation.ts";
 import { cli } from "../../support/cli/in-process.ts";
+import { isLongRun } from "../../support/long-run.ts";
 
 const lab = sharedNodes();
 const { openShop } = sharedInstallation(lab);
@@ -41,49 +42,54 @@ test("kubectl drain requires --delete-emptydir-data, and the evicted pod release
   expect(await shop.turns()).toMatchObject([{ job: "drained" }, { job: "next", token: "2" }]);
 });
 
-test("doctor detects a firewalled webhook port, and its command switches to port 10250", async () => {
-  const namespace = await lab.namespace("firewall");
-  const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
-  const doctor = (...more: string[]) => cli(["doctor", ...more, ...flags], { version: releaseVersion });
-  // Services are reached through the first node.
-  const firewall = await lab.node(1).closePort(8443);
-  try {
-    const { code, stdout } = await doctor();
-    expect(code).toBe(1);
-    const [, command = ""] =
-      /^ {2}error +FL015 .*\n.*\(context deadline exceeded\).*\n +> helm (upgrade .* --set port=10250)$/m.exec(
-        stdout,
-      ) ?? [];
-    expect(stdout).toContain("In a clone, use charts/fenceline");
-    await helm(
-      lab,
-      command.split(" ").map((word) => (word.includes("$RELEASE") ? chart : word)),
-    );
-    expect((await doctor("--wait", "120")).stdout).not.toMatch(/^ {2}(error|not checked) /m);
-  } finally {
-    await firewall.heal();
-    await upgrade(lab, releaseVersion);
-  }
-});
+if (isLongRun)
+  test("doctor detects a firewalled webhook port, and its command switches to port 10250", async () => {
+    const namespace = await lab.namespace("firewall");
+    const flags = ["-n", namespace, "--kubeconfig", lab.kubeconfig, "--context", lab.context];
+    const doctor = (...more: string[]) => cli(["doctor", ...more, ...flags], { version: releaseVersion });
+    // Services are reached through the first node.
+    const firewall = await lab.node(1).closePort(8443);
+    try {
+      const { code, stdout } = await doctor();
+      expect(code).toBe(1);
+      const [, command = ""] =
+        /^ {2}error +FL015 .*\n.*\(context deadline exceeded\).*\n +> helm (upgrade .* --set port=10250)$/m.exec(
+          stdout,
+        ) ?? [];
+      expect(stdout).toContain("In a clone, use charts/fenceline");
+      await helm(
+        lab,
+        command.split(" ").map((word) => (word.includes("$RELEASE") ? chart : word)),
+      );
+      expect((await doctor("--wait", "120")).stdout).not.toMatch(/^ {2}(error|not checked) /m);
+    } finally {
+      await firewall.heal();
+      await upgrade(lab, releaseVersion);
+    }
+  });
 
-test("controllers and agents run with a platform-assigned UID and group 0", async () => {
-  const assigned = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
-  // Simulates the security context that OpenShift admission assigns.
-  const setSecurityContext = (securityContext: Partial<Record<keyof typeof assigned, number | null>>) => {
-    const patch = { spec: { template: { spec: { securityContext } } } };
-    return lab.kubectl(["patch", ...deployment, "--patch", JSON.stringify(patch)]);
-  };
-  await upgrade(lab, releaseVersion, { openshift: true });
-  try {
-    await setSecurityContext(assigned);
-    await roll(lab);
-    const shop = await openShop();
-    await shop.job("any-user", { steps: 2, spec: { securityContext: { runAsNonRoot: true, ...assigned } } });
-    await shop.completes("any-user");
-    expect(await shop.turns()).toEqual([{ job: "any-user", token: "1", rows: 2 }]);
-    await expect.poll(() => shop.holder(), slowly).toBeUndefined();
-  } finally {
-    await setSecurityContext({ runAsUser: null, runAsGroup: null, fsGroup: null });
-    await upgrade(lab, releaseVersion, { openshift: false });
-  }
-});
+if (isLongRun)
+  test("controllers and agents run with a platform-assigned UID and group 0", async () => {
+    const assigned = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
+    // Simulates the security context that OpenShift admission assigns.
+    const setSecurityContext = (securityContext: Partial<Record<keyof typeof assigned, number | null>>) => {
+      const patch = { spec: { template: { spec: { securityContext } } } };
+      return lab.kubectl(["patch", ...deployment, "--patch", JSON.stringify(patch)]);
+    };
+    await upgrade(lab, releaseVersion, { openshift: true });
+    try {
+      await setSecurityContext(assigned);
+      await roll(lab);
+      const shop = await openShop();
+      await shop.job("any-user", {
+        steps: 2,
+        spec: { securityContext: { runAsNonRoot: true, ...assigned } },
+      });
+      await shop.completes("any-user");
+      expect(await shop.turns()).toEqual([{ job: "any-user", token: "1", rows: 2 }]);
+      await expect.poll(() => shop.holder(), slowly).toBeUndefined();
+    } finally {
+      await setSecurityContext({ runAsUser: null, runAsGroup: null, fsGroup: null });
+      await upgrade(lab, releaseVersion, { openshift: false });
+    }
+  });

@@ -12,6 +12,7 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { configure, roll, scale } from "../../support/e2e/installation.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
 import type { Shop } from "../../support/e2e/shop.ts";
+import { isLongRun } from "../../support/long-run.ts";
 
 const lab = sharedNodes();
 const { openShop, openShops } = sharedInstallation(lab);
@@ -19,7 +20,7 @@ let holders: Shop[];
 const slowly = { timeout: 120_000, interval: 250 };
 
 beforeAll(async () => {
-  holders = await openShops(20, { durationSeconds: 60, renewIntervalSeconds: 3 });
+  holders = await openShops(isLongRun ? 20 : 2, { durationSeconds: 60, renewIntervalSeconds: 3 });
   await Promise.all(holders.map((shop) => shop.job(shop.name, { env: { PAUSE_MS: "1000" } })));
   for (const shop of holders) await shop.writes(shop.name);
 });
@@ -56,12 +57,13 @@ const certificates = async (): Promise<Record<string, string>> => {
 const change = (stringData: Record<string, string>) =>
   lab.kubectl(["patch", ...secret, "-p", JSON.stringify({ stringData })]);
 
-test("holders keep their leases when the TLS Secret is deleted", async () => {
-  const before = await certificates();
-  await lab.kubectl(["delete", ...secret]);
-  await expect.poll(certificates, slowly).toEqual(before);
-  await expectNoLeaseLost();
-});
+if (isLongRun)
+  test("holders keep their leases when the TLS Secret is deleted", async () => {
+    const before = await certificates();
+    await lab.kubectl(["delete", ...secret]);
+    await expect.poll(certificates, slowly).toEqual(before);
+    await expectNoLeaseLost();
+  });
 
 test("holders keep their leases and tokens through a rolling restart and a CA rotation", async () => {
   // Short-lived certificates make the controller reconcile them three times a minute.
@@ -82,14 +84,15 @@ test("holders keep their leases and tokens through a rolling restart and a CA ro
   await expectNewJobCompletes();
 });
 
-test("regenerates corrupted serving and CA keys without losing a lease", async () => {
-  await change({ "tls.key": "no key at all", "authority.key": "no key at all" });
-  await roll(lab);
-  const { "tls.crt": cert = "", "tls.key": key = "" } = await certificates();
-  expect(isMatchingPair({ cert, key })).toBe(true);
-  await expectNoLeaseLost();
-  await expectNewJobCompletes();
-});
+if (isLongRun)
+  test("regenerates corrupted serving and CA keys without losing a lease", async () => {
+    await change({ "tls.key": "no key at all", "authority.key": "no key at all" });
+    await roll(lab);
+    const { "tls.crt": cert = "", "tls.key": key = "" } = await certificates();
+    expect(isMatchingPair({ cert, key })).toBe(true);
+    await expectNoLeaseLost();
+    await expectNewJobCompletes();
+  });
 
 /** Reads the number of writes rejected for a missing token from the controllers' metrics. */
 const missingTokens = async () => {
@@ -104,74 +107,76 @@ const missingTokens = async () => {
   return Math.max(...counts);
 };
 
-test("with no coordinator, rejects labelled pods but admits other pods and its own", async () => {
-  const shop = await openShop();
-  const failurePolicy = (value: string) =>
-    lab.kubectl([
-      "patch",
-      "mutatingwebhookconfiguration",
-      "inject.fenceline.dev",
-      "--type=json",
-      `--patch=${JSON.stringify([{ op: "replace", path: "/webhooks/0/failurePolicy", value }])}`,
-    ]);
-  const setPolicyAction = (action: string) =>
-    lab.kubectl([
-      "patch",
-      "validatingadmissionpolicybinding",
-      "pods.fenceline.dev",
-      "--type=merge",
-      `--patch=${JSON.stringify({ spec: { validationActions: [action] } })}`,
-    ]);
-  const rejection = (text: string) =>
-    expect
-      .poll(() => shop.kubectl("get", "events", "-o=jsonpath={.items[*].message}"), slowly)
-      .toContain(text);
-  await scale(lab, 0);
-  try {
-    await shop.job("first");
-    await rejection('failed calling webhook "inject.fenceline.dev"');
-    await shop.job("unlabelled", { labels: {}, steps: 1, spec: {} });
-    // The pod runs, but the database rejects its writes because it has no token.
-    await expect.poll(() => shop.log("unlabelled").catch(() => ""), slowly).toContain("FNC02");
-    await failurePolicy("Ignore");
-    await shop.job("ignored");
-    await rejection("has no agent: the webhook inject.fenceline.dev is missing, is ignored");
-    await setPolicyAction("Audit");
-    await shop.job("unguarded");
-    await expect.poll(() => shop.log("unguarded").catch(() => ""), slowly).toContain("FNC02");
-    expect(await shop.rows()).toEqual([]);
-  } finally {
-    await failurePolicy("Fail");
-    await setPolicyAction("Deny");
-    await scale(lab, 2);
-  }
-  // The pods without a token keep retrying, and the restarted controller counts their rejections.
-  await expect.poll(missingTokens, slowly).toBeGreaterThan(0);
-  await shop.kubectl("delete", "jobs", "--all", "--wait=false");
-  await expectNoLeaseLost();
-  await expectNewJobCompletes();
-});
+if (isLongRun)
+  test("with no coordinator, rejects labelled pods but admits other pods and its own", async () => {
+    const shop = await openShop();
+    const failurePolicy = (value: string) =>
+      lab.kubectl([
+        "patch",
+        "mutatingwebhookconfiguration",
+        "inject.fenceline.dev",
+        "--type=json",
+        `--patch=${JSON.stringify([{ op: "replace", path: "/webhooks/0/failurePolicy", value }])}`,
+      ]);
+    const setPolicyAction = (action: string) =>
+      lab.kubectl([
+        "patch",
+        "validatingadmissionpolicybinding",
+        "pods.fenceline.dev",
+        "--type=merge",
+        `--patch=${JSON.stringify({ spec: { validationActions: [action] } })}`,
+      ]);
+    const rejection = (text: string) =>
+      expect
+        .poll(() => shop.kubectl("get", "events", "-o=jsonpath={.items[*].message}"), slowly)
+        .toContain(text);
+    await scale(lab, 0);
+    try {
+      await shop.job("first");
+      await rejection('failed calling webhook "inject.fenceline.dev"');
+      await shop.job("unlabelled", { labels: {}, steps: 1, spec: {} });
+      // The pod runs, but the database rejects its writes because it has no token.
+      await expect.poll(() => shop.log("unlabelled").catch(() => ""), slowly).toContain("FNC02");
+      await failurePolicy("Ignore");
+      await shop.job("ignored");
+      await rejection("has no agent: the webhook inject.fenceline.dev is missing, is ignored");
+      await setPolicyAction("Audit");
+      await shop.job("unguarded");
+      await expect.poll(() => shop.log("unguarded").catch(() => ""), slowly).toContain("FNC02");
+      expect(await shop.rows()).toEqual([]);
+    } finally {
+      await failurePolicy("Fail");
+      await setPolicyAction("Deny");
+      await scale(lab, 2);
+    }
+    // The pods without a token keep retrying, and the restarted controller counts their rejections.
+    await expect.poll(missingTokens, slowly).toBeGreaterThan(0);
+    await shop.kubectl("delete", "jobs", "--all", "--wait=false");
+    await expectNoLeaseLost();
+    await expectNewJobCompletes();
+  });
 
-test("an API server outage transfers a shorter lease to a waiter and preserves longer leases", async () => {
-  const shop = await openShop();
-  await shop.job("old", { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 120 } });
-  expect(await shop.writes("old")).toBe("1");
-  await shop.job("new", { steps: 5 });
-  await expect.poll(() => shop.container("new", "fenceline-gate"), slowly).toHaveProperty("state.running");
-  const state = await (await shop.handle("old")).file("worker", `/var/run/fenceline/${shop.name}/state`);
-  await using outage = await lab.apiserver.kill();
-  await expect.poll(() => readFile(state, "utf8"), slowly).toBe("lost");
-  // There has been no takeover, so the database still accepts the old token.
-  const { length } = await shop.rows();
-  await expect.poll(async () => (await shop.rows()).length, slowly).toBeGreaterThan(length);
-  await outage.heal();
-  await shop.completes("new");
-  await expect.poll(() => shop.phase("old"), slowly).toBe("Failed");
-  const turns = await shop.turns();
-  expect(turns).toMatchObject([
-    { job: "old", token: "1" },
-    { job: "new", rows: 5 },
-  ]);
-  expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
-  await expectNoLeaseLost();
-});
+if (isLongRun)
+  test("an API server outage transfers a shorter lease to a waiter and preserves longer leases", async () => {
+    const shop = await openShop();
+    await shop.job("old", { env: { ON_TERM: "late" }, spec: { terminationGracePeriodSeconds: 120 } });
+    expect(await shop.writes("old")).toBe("1");
+    await shop.job("new", { steps: 5 });
+    await expect.poll(() => shop.container("new", "fenceline-gate"), slowly).toHaveProperty("state.running");
+    const state = await (await shop.handle("old")).file("worker", `/var/run/fenceline/${shop.name}/state`);
+    await using outage = await lab.apiserver.kill();
+    await expect.poll(() => readFile(state, "utf8"), slowly).toBe("lost");
+    // There has been no takeover, so the database still accepts the old token.
+    const { length } = await shop.rows();
+    await expect.poll(async () => (await shop.rows()).length, slowly).toBeGreaterThan(length);
+    await outage.heal();
+    await shop.completes("new");
+    await expect.poll(() => shop.phase("old"), slowly).toBe("Failed");
+    const turns = await shop.turns();
+    expect(turns).toMatchObject([
+      { job: "old", token: "1" },
+      { job: "new", rows: 5 },
+    ]);
+    expect(BigInt(turns[1]?.token ?? "0")).toBeGreaterThan(1n);
+    await expectNoLeaseLost();
+  });

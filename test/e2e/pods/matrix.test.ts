@@ -13,6 +13,7 @@ import {
   type WorkloadKind,
   workloadKinds,
 } from "../../support/e2e/workloads.ts";
+import { isLongRun } from "../../support/long-run.ts";
 
 const lab = sharedNodes();
 beforeAll(() => ensureInstalled(lab));
@@ -20,6 +21,7 @@ const slowly = { timeout: 150_000, interval: 1000 };
 const spec = { initContainers: [shell("prepare", "true"), sidecar("proxy", 2)], containers: [probedApp] };
 
 const modes = workloadKinds
+  .filter((kind) => isLongRun || kind === "Job")
   .flatMap((kind) => waitModes.map((wait) => ({ kind, wait })))
   .filter(
     ({ kind, wait }) =>
@@ -66,8 +68,10 @@ const expectAfterLoss = (kind: WorkloadKind, wait: Wait, onLoss: LossAction, tok
     : { line: withNewToken("start", token), pod: { running: ["app/1"] } };
 };
 
+const lossModes = modes.filter(({ wait }) => isLongRun || wait === "Block");
+
 describe.concurrent("a lost lease", () => {
-  test.for(lossActions.flatMap((onLoss) => modes.map((mode) => ({ ...mode, onLoss }))))(
+  test.for(lossActions.flatMap((onLoss) => lossModes.map((mode) => ({ ...mode, onLoss }))))(
     "$kind with wait: $wait and on-loss: $onLoss",
     async ({ kind, wait, onLoss }, { expect }) => {
       await using ns = await openWorkloads(lab);

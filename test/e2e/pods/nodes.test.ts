@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import type { Node } from "../../harness/local-cluster/node.ts";
 import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
+import { isLongRun } from "../../support/long-run.ts";
 
 const lab = sharedNodes();
 const { openShop } = sharedInstallation(lab);
@@ -10,8 +11,7 @@ const slowly = { timeout: 120_000, interval: 250 };
 
 const faults = {
   "cut off": (node: Node) => node.cut(),
-  frozen: (node: Node) => node.freeze(),
-  "powered off": (node: Node) => node.powerOff(),
+  ...(isLongRun && { frozen: (node: Node) => node.freeze(), "powered off": (node: Node) => node.powerOff() }),
 };
 
 test.for(Object.entries(faults))(

@@ -10,6 +10,7 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { sharedInstallation } from "../../support/e2e/shared-installation.ts";
 import type { Shop } from "../../support/e2e/shop.ts";
 import { cutFromCoordinator } from "../../support/e2e/slow-holder.ts";
+import { isLongRun } from "../../support/long-run.ts";
 
 const lab = sharedNodes();
 const { openShop } = sharedInstallation(lab);
@@ -63,28 +64,31 @@ const report = { annotations: { "fenceline.dev/on-loss": "Report" } };
 const done = "import-2 Succeeded Completed";
 
 describe.concurrent("a task has one current attempt and commits each step once", () => {
-  test("the worker is killed", async ({ expect }) => {
-    const shop = await startTask();
-    await (await shop.handle("import-1")).kill("worker");
-    expect(await end(expect, shop)).toEqual(["import-1 Failed ExitCode", done]);
-  });
+  if (isLongRun)
+    test("the worker is killed", async ({ expect }) => {
+      const shop = await startTask();
+      await (await shop.handle("import-1")).kill("worker");
+      expect(await end(expect, shop)).toEqual(["import-1 Failed ExitCode", done]);
+    });
 
-  test("the worker cannot reach the coordinator and keeps running", async ({ expect }) => {
-    // The work takes longer than the lease duration.
-    const shop = await startTask({ env: { PAUSE_MS: "700" } });
-    await using _ = await cutFromCoordinator(lab, await shop.handle("import-1"));
-    expect(await end(expect, shop)).toEqual([expect.stringMatching(/^import-1 Moved Lease/), done]);
-  });
+  if (isLongRun)
+    test("the worker cannot reach the coordinator and keeps running", async ({ expect }) => {
+      // The work takes longer than the lease duration.
+      const shop = await startTask({ env: { PAUSE_MS: "700" } });
+      await using _ = await cutFromCoordinator(lab, await shop.handle("import-1"));
+      expect(await end(expect, shop)).toEqual([expect.stringMatching(/^import-1 Moved Lease/), done]);
+    });
 
-  test("the worker briefly cannot reach the database", async ({ expect }) => {
-    const shop = await startTask();
-    await using cut = await (await shop.handle("import-1")).cut({ to: [sandboxAddress] });
-    await shop.renews(2);
-    await cut.heal();
-    expect(await end(expect, shop, { writers: ["import-1", "import-1"], token: "same" })).toEqual([
-      "import-1 Succeeded Completed",
-    ]);
-  });
+  if (isLongRun)
+    test("the worker briefly cannot reach the database", async ({ expect }) => {
+      const shop = await startTask();
+      await using cut = await (await shop.handle("import-1")).cut({ to: [sandboxAddress] });
+      await shop.renews(2);
+      await cut.heal();
+      expect(await end(expect, shop, { writers: ["import-1", "import-1"], token: "same" })).toEqual([
+        "import-1 Succeeded Completed",
+      ]);
+    });
 
   test("the worker renews after a takeover", async ({ expect }) => {
     const shop = await startTask(report);
@@ -101,48 +105,51 @@ describe.concurrent("a task has one current attempt and commits each step once",
     expect(await end(expect, shop)).toEqual(["import-1 Moved LeaseExpired", done]);
   });
 
-  test("two workers start at once", async ({ expect }) => {
-    const shop = await openShop(lease);
-    const env = bankEnv(shop);
-    await Promise.all([
-      shop.task("import", steps, { env }),
-      shop.job("rival", { task: "import", steps, env }),
-    ]);
-    await end(expect, shop, { token: "same" });
-    expect(await shop.turns()).toHaveLength(1);
-  });
+  if (isLongRun)
+    test("two workers start at once", async ({ expect }) => {
+      const shop = await openShop(lease);
+      const env = bankEnv(shop);
+      await Promise.all([
+        shop.task("import", steps, { env }),
+        shop.job("rival", { task: "import", steps, env }),
+      ]);
+      await end(expect, shop, { token: "same" });
+      expect(await shop.turns()).toHaveLength(1);
+    });
 
-  test("the worker reports success after a takeover", async ({ expect }) => {
-    const shop = await startTask(report);
-    const first = await shop.handle("import-1");
-    await using frozen = await first.freeze();
-    await shop.writes("import-2");
-    await frozen.heal();
-    await first.kill("worker", "SIGINT");
-    await shop.completes("import-1");
-    expect(await end(expect, shop)).toEqual(["import-1 Moved LeaseExpired", done]);
-  });
+  if (isLongRun)
+    test("the worker reports success after a takeover", async ({ expect }) => {
+      const shop = await startTask(report);
+      const first = await shop.handle("import-1");
+      await using frozen = await first.freeze();
+      await shop.writes("import-2");
+      await frozen.heal();
+      await first.kill("worker", "SIGINT");
+      await shop.completes("import-1");
+      expect(await end(expect, shop)).toEqual(["import-1 Moved LeaseExpired", done]);
+    });
 
-  test("the controller restarts during a takeover", async ({ expect }) => {
-    const shop = await startTask();
-    await using _ = await (await shop.handle("import-1")).freeze();
-    const leader = await lab.kubectl([
-      "get",
-      "lease/controller.fenceline.dev",
-      "-n",
-      "fenceline-system",
-      "-o=jsonpath={.spec.holderIdentity}",
-    ]);
-    await lab.kubectl([
-      "delete",
-      "pod",
-      leader.split("/")[0] ?? "",
-      "-n",
-      "fenceline-system",
-      "--wait=false",
-    ]);
-    expect(await end(expect, shop)).toEqual(["import-1 Moved LeaseExpired", done]);
-  });
+  if (isLongRun)
+    test("the controller restarts during a takeover", async ({ expect }) => {
+      const shop = await startTask();
+      await using _ = await (await shop.handle("import-1")).freeze();
+      const leader = await lab.kubectl([
+        "get",
+        "lease/controller.fenceline.dev",
+        "-n",
+        "fenceline-system",
+        "-o=jsonpath={.spec.holderIdentity}",
+      ]);
+      await lab.kubectl([
+        "delete",
+        "pod",
+        leader.split("/")[0] ?? "",
+        "-n",
+        "fenceline-system",
+        "--wait=false",
+      ]);
+      expect(await end(expect, shop)).toEqual(["import-1 Moved LeaseExpired", done]);
+    });
 });
 
 /** Sums the side effects of finished tasks over all replicas' metrics. */
@@ -160,10 +167,11 @@ const effectsCounted = async (): Promise<number> => {
   );
 };
 
-test("the metrics have one effect for a task that charged once", async ({ expect }) => {
-  const shop = await openShop(lease);
-  const before = await effectsCounted();
-  await shop.task("import", 3, { env: bankEnv(shop) });
-  await expect.poll(effectsCounted, slowly).toBe(before + 1);
-  expect(await shop.taskStatus("import")).toMatchObject({ state: "Succeeded", attempts: [{ checks: 1 }] });
-});
+if (isLongRun)
+  test("the metrics have one effect for a task that charged once", async ({ expect }) => {
+    const shop = await openShop(lease);
+    const before = await effectsCounted();
+    await shop.task("import", 3, { env: bankEnv(shop) });
+    await expect.poll(effectsCounted, slowly).toBe(before + 1);
+    expect(await shop.taskStatus("import")).toMatchObject({ state: "Succeeded", attempts: [{ checks: 1 }] });
+  });

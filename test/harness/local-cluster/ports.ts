@@ -1,10 +1,13 @@
 import { randomInt } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { createSocket } from "node:dgram";
+import { existsSync, readFileSync } from "node:fs";
 import net from "node:net";
+
+const rangeFile = "/proc/sys/net/ipv4/ip_local_port_range";
 
 /** Start of the ephemeral port range. An outgoing connection could take such a port while a component is down. */
 const firstEphemeral = () =>
-  Number(readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8").split(/\s/)[0]);
+  existsSync(rangeFile) ? Number(readFileSync(rangeFile, "utf8").split(/\s/)[0]) : 32_768;
 
 const isFree = (port: number) =>
   new Promise<boolean>((resolve) => {
@@ -15,13 +18,13 @@ const isFree = (port: number) =>
 
 /**
  * Reserves a port number among test processes until this one exits, because a port also looks free while its server
- * starts or is down. An abstract socket has the scope of a port, the network namespace, and needs no cleanup.
+ * starts or is down. The UDP port of the same number serves as a lock that has the same scope and needs no cleanup.
  */
 const reserve = (port: number) =>
   new Promise<boolean>((resolve) => {
-    const server = net.createServer().unref();
-    server.once("error", () => resolve(false));
-    server.listen(`\0fenceline-test-port-${port}`, () => resolve(true));
+    const socket = createSocket("udp4").unref();
+    socket.once("error", () => socket.close(() => resolve(false)));
+    socket.bind(port, "127.0.0.1", () => resolve(true));
   });
 
 /** `count` free TCP ports on 127.0.0.1 that no other running test process has received. */

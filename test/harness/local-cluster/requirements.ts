@@ -2,12 +2,14 @@ import { accessSync, constants, existsSync, mkdirSync, rmdirSync } from "node:fs
 import path from "node:path";
 import { checkGo } from "./build.ts";
 import { hierarchies } from "./cgroup.ts";
-import { clientPrograms, serverPrograms } from "../postgres-servers/installed.ts";
+import { serverPrograms } from "../postgres-servers/installed.ts";
+import { moduleDirectory } from "./config.ts";
 import { exec } from "./exec.ts";
 import { chooseCluster } from "./choose-cluster.ts";
+import { releasedCommits } from "./released-image.ts";
 
 /** Selects prerequisites for a control plane (`api`), a sandboxed cluster with nodes (`nodes`), or a test level. */
-export type Purpose = "api" | "nodes" | "cluster" | "e2e" | "postgres" | "sdk" | "s3" | "model";
+export type Purpose = "api" | "nodes" | "cluster" | "e2e" | "postgres" | "sdk" | "s3" | "model" | "system";
 
 /** A missing prerequisite. */
 export interface Missing {
@@ -16,6 +18,8 @@ export interface Missing {
   reason: string;
   /** Debian packages that provide it, if any. */
   packages: readonly string[];
+  /** Only some tests of the level need it, so the others still run. */
+  isPartial?: true;
 }
 
 /** Programs, what they are for, and the Debian package of each. */
@@ -65,6 +69,11 @@ const programs: Record<Purpose, readonly (readonly [program: string, use: string
       ["setpriv", "stops the servers when their parent exits", "util-linux"],
       ["flock", "lets one process install at a time", "util-linux"],
     ],
+    system: [
+      ["python3", "opens pseudo-terminals", "python3"],
+      ["ps", "lists processes", "procps"],
+      ["flock", "locks the build cache", "util-linux"],
+    ],
     model: [
       ["spin", "checks the model of the protocol", "spin"],
       ["cc", "is needed to compile the Spin verifier", "gcc"],
@@ -72,19 +81,21 @@ const programs: Record<Purpose, readonly (readonly [program: string, use: string
     ],
   };
 
-/** Accepts any supported PostgreSQL version. Debian includes the version in directory and package names. */
-const missingPostgres = (find: () => string, reason: string, debianPackage: string): Missing[] => {
+/** The bundled server lacks the client and backup programs. */
+const missingServer = (): Missing[] => {
   try {
-    find();
+    serverPrograms();
     return [];
   } catch {
-    return [{ name: "postgresql", reason, packages: [debianPackage] }];
+    return [
+      {
+        name: "postgresql",
+        reason: "PostgreSQL and its client programs run the test databases",
+        packages: ["postgresql-15"],
+      },
+    ];
   }
 };
-const missingServer = (): Missing[] =>
-  missingPostgres(serverPrograms, "a PostgreSQL server is needed to test the guard", "postgresql-15");
-const missingClient = (): Missing[] =>
-  missingPostgres(clientPrograms, "psql queries the test databases", "postgresql-client-15");
 
 /** Debian packages required to run every test level. */
 export const allPackages = (): string[] => [
@@ -119,7 +130,12 @@ const fact = (name: string, reason: string): Missing => ({ name, reason, package
 const missingMicromamba = (): Missing[] =>
   isInstalled("micromamba")
     ? []
-    : [fact("micromamba", "micromamba installs SeaweedFS from conda-forge: put it on the PATH")];
+    : [
+        fact(
+          "micromamba",
+          "micromamba installs servers from conda-forge: put it on the PATH (https://mamba.readthedocs.io)",
+        ),
+      ];
 
 const missingBuilder = async (): Promise<Missing[]> => {
   try {
@@ -163,36 +179,77 @@ const missingPrivileges = async (): Promise<Missing[]> => {
   return found;
 };
 
-/** Lists the prerequisites that this machine lacks for `purpose`. */
-export const missing = async (purpose: Purpose): Promise<Missing[]> => {
-  if (process.platform !== "linux" || !existsSync("/proc/self/stat"))
-    return [fact("linux", "the test cluster requires Linux")];
-  if (purpose === "model" || purpose === "sdk") return missingPrograms(purpose);
-  if (purpose === "postgres")
-    return [
-      ...missingPrograms("postgres"),
-      ...missingServer(),
-      ...missingPrograms("sdk"),
-      ...(await missingBuilder()),
-    ];
-  if (purpose === "s3") return [...missingPrograms("s3"), ...missingMicromamba()];
-  const withNodes = purpose === "nodes" || purpose === "e2e";
-  const builds = withNodes || chooseCluster(process.env).kind === "build" || purpose === "cluster";
-  return [
+const missingHistory = (): Promise<Missing[]> =>
+  exec("git", ["rev-list", "--no-walk", ...releasedCommits, "--"], { cwd: moduleDirectory }).then(
+    () => [],
+    () => [
+      fact(
+        "git history",
+        "the upgrade tests read released commits: use a git clone, and run git fetch --unshallow",
+      ),
+    ],
+  );
+
+const partial = (...found: Missing[][]): Missing[] =>
+  found.flat().map((item) => ({ ...item, isPartial: true }));
+
+const missingInstallers = async () => [...(await missingBuilder()), ...missingMicromamba()];
+
+const finders: Record<Purpose, () => Missing[] | Promise<Missing[]>> = {
+  api: async () => [
     ...missingPrograms("api"),
-    ...(builds ? await missingBuilder() : []),
-    ...(withNodes ? [...missingPrograms("nodes"), ...(await missingPrivileges())] : []),
-    // npm provides a PostgreSQL server but not its client and backup programs.
-    ...(purpose === "cluster" ? missingServer() : []),
-    ...(purpose === "cluster" || purpose === "e2e"
-      ? [...missingPrograms(purpose), ...missingPrograms("sdk"), ...missingClient(), ...missingMicromamba()]
-      : []),
-  ];
+    ...(chooseCluster(process.env).kind === "build" ? await missingInstallers() : []),
+  ],
+  nodes: async () => [
+    ...missingPrograms("api"),
+    ...(await missingInstallers()),
+    ...missingPrograms("nodes"),
+    ...(await missingPrivileges()),
+  ],
+  system: async () => partial(missingPrograms("system"), await missingHistory()),
+  model: () => missingPrograms("model"),
+  postgres: async () => [
+    ...missingServer(),
+    ...partial(
+      missingPrograms("postgres"),
+      missingPrograms("sdk"),
+      await missingInstallers(),
+      await missingHistory(),
+    ),
+  ],
+  sdk: () => missingPrograms("sdk"),
+  s3: async () => [...missingPrograms("s3"), ...missingMicromamba(), ...partial(await missingHistory())],
+  cluster: async () => [
+    ...(await finders.api()),
+    ...partial(
+      missingPrograms("cluster"),
+      missingPrograms("sdk"),
+      missingServer(),
+      await missingInstallers(),
+      await missingHistory(),
+    ),
+  ],
+  e2e: async () => [
+    ...(await finders.nodes()),
+    ...missingServer(),
+    ...partial(missingPrograms("sdk"), await missingHistory()),
+  ],
 };
 
-/** Formats missing prerequisites as one line. */
-export const describeMissing = (found: readonly Missing[]): string => {
+/**
+ * Lists the prerequisites that this machine lacks for `purpose`.
+ * @throws ClusterError if an external test cluster is configured incorrectly.
+ */
+export const missing = async (purpose: Purpose): Promise<Missing[]> => {
+  if (process.platform !== "linux" || !existsSync("/proc/self/stat"))
+    return [fact("linux", "Linux with /proc is required")];
+  const found = await finders[purpose]();
+  return found.filter((item) => item === found.find(({ name }) => name === item.name));
+};
+
+/** Formats missing prerequisites and the command that installs them. */
+export const describeMissing = (found: readonly Missing[], separator = "; "): string => {
   const packages = [...new Set(found.flatMap((item) => item.packages))];
-  const install = packages.length > 0 ? ` (on Debian: apt-get install ${packages.join(" ")})` : "";
-  return `${found.map((item) => item.reason).join("; ")}${install}`;
+  const install = packages.length > 0 ? [`on Debian 12, run apt-get install ${packages.join(" ")}`] : [];
+  return [...found.map((item) => item.reason), ...install].join(separator);
 };

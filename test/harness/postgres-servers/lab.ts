@@ -17,7 +17,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { findPrograms, listBinDirectories } from "../../../src/dev/programs.ts";
 import { serverPrograms } from "./installed.ts";
-import { fromNpm } from "./majors.ts";
+import { bundledPrograms } from "./majors.ts";
 import { alive, identify, type ProcessId } from "../local-cluster/process.ts";
 
 export interface User {
@@ -39,8 +39,11 @@ export const serverUser = (): User => {
   return { uid: Number(uid), gid: Number(gid) };
 };
 
+/** Only Linux is certain to have C.UTF-8. */
+const locale = process.platform === "linux" ? "C.UTF-8" : "C";
+
 /** Minimal environment, so that inherited PG* variables cannot redirect PostgreSQL programs. */
-export const serverEnvironment = (): NodeJS.ProcessEnv => ({ PATH: process.env["PATH"], LC_ALL: "C.UTF-8" });
+export const serverEnvironment = (): NodeJS.ProcessEnv => ({ PATH: process.env["PATH"], LC_ALL: locale });
 
 /** Runs a PostgreSQL program as the server user and returns its output. */
 export const runProgram = (
@@ -83,13 +86,15 @@ export interface Lab {
 
 /** Selects the same binaries as `fenceline dev`, without downloading any. */
 const anyPrograms = (): string =>
-  findPrograms(listBinDirectories(process.env["PATH"]), serverUser())?.folder ?? fromNpm(18);
+  findPrograms(listBinDirectories(process.env["PATH"]), serverUser())?.folder ?? bundledPrograms();
 
 /** Creates a disposable directory for test servers. Each server exits with the process that started it. */
 export const makeLab = async (programs = anyPrograms()): Promise<Lab & AsyncDisposable> => {
   await removeLeftovers();
   const folder = mkdtempSync(path.join(tmpdir(), prefix));
-  writeFileSync(path.join(folder, "owner"), JSON.stringify(identify(process.pid)));
+  // Without /proc, the directory has no recorded owner, and no other process removes it.
+  const owner = identify(process.pid);
+  if (owner) writeFileSync(path.join(folder, "owner"), JSON.stringify(owner));
   const { uid, gid } = serverUser();
   chownSync(folder, uid, gid);
   chmodSync(folder, 0o711);
@@ -100,7 +105,7 @@ export const makeLab = async (programs = anyPrograms()): Promise<Lab & AsyncDisp
     "--username=postgres",
     "--auth=trust",
     "--encoding=UTF8",
-    "--locale=C.UTF-8",
+    `--locale=${locale}`,
     "--no-sync",
     "--no-instructions",
   ];

@@ -24,13 +24,19 @@ export interface ServerOptions {
   access?: readonly string[];
 }
 
+/**
+ * Replaces the shell with the server, and signals the server when stdin closes, even if the test process was killed.
+ * SIGQUIT is PostgreSQL's immediate shutdown, which also ends all backends.
+ */
+const tetherScript = `exec 3<&0; ( (read -r _ <&3; kill -QUIT $$) 2>/dev/null & ); exec "$0" "$@" 3<&- </dev/null`;
+
 let counter = 0;
 
 /** Copies a data directory. No server may be running on `from`. */
 const copyOf = (lab: Lab, from: string): string => {
   counter += 1;
   const folder = path.join(lab.folder, `${process.pid}-${counter}`);
-  execFileSync("cp", ["-a", "--reflink=auto", from, folder]);
+  execFileSync("cp", ["-a", from, folder]);
   return folder;
 };
 
@@ -87,15 +93,14 @@ export class PostgresServer {
 
   /** Resolves when connections are accepted. */
   async start(): Promise<void> {
-    const { uid, gid } = serverUser();
     const log = openSync(`${this.folder}.log`, "a");
-    const asUser = process.getuid?.() === 0 ? [`--reuid=${uid}`, `--regid=${gid}`, "--clear-groups"] : [];
-    // SIGQUIT triggers PostgreSQL's immediate shutdown, which also ends all backends.
-    const child = spawn(
-      "setpriv",
-      ["--pdeathsig=QUIT", ...asUser, path.join(this.#lab.programs, "postgres"), "-D", this.folder],
-      { stdio: ["ignore", log, log], env: serverEnvironment(), cwd: "/" },
-    );
+    const command = [path.join(this.#lab.programs, "postgres"), "-D", this.folder];
+    const child = spawn("/bin/sh", ["-c", tetherScript, ...command], {
+      ...serverUser(),
+      stdio: ["pipe", log, log],
+      env: serverEnvironment(),
+      cwd: "/",
+    });
     closeSync(log);
     this.#child = child;
     const status = path.join(this.folder, "postmaster.pid");

@@ -1,4 +1,4 @@
-/** The test levels, in the order that they run. Each is one Vitest project, and owns the directory of its name. */
+/** The test levels, in the order that they run. Each is one Vitest project. */
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import type { TestProjectInlineConfiguration } from "vitest/config";
@@ -11,7 +11,9 @@ export interface Level {
   name: string;
   /** Its tests may not start a subprocess. `npm run check` and `npm run test:watch` run these levels. */
   isFast?: true;
-  /** The machine must have the prerequisites for this purpose. */
+  /** Runs these files of another level, instead of the directory of its own name. */
+  files?: string[];
+  /** Its prerequisites beyond Node and npm. They put it in `npm run test:integration` instead of `npm test`. */
   needs?: Purpose;
   /** Directories whose packages are installed first. */
   packages?: string[];
@@ -45,17 +47,8 @@ export const levels: readonly Level[] = [
     name: "process",
     packages: [site],
     usesBundle: true,
-    // A memory measurement, the runner's own test, and an installation from a git URL. The tarball test covers the same
-    // build.
-    longRunOnly: [
-      "test/process/agent/on-demand-scale.test.ts",
-      "test/process/harness/runner.test.ts",
-      "test/process/package/git-url.test.ts",
-    ],
     startFirst: [
       "test/process/package/package.test.ts",
-      "test/process/package/git-url.test.ts",
-      "test/process/agent/on-demand-scale.test.ts",
       "test/process/dev/dev.test.ts",
       "test/process/dev/demo.test.ts",
       "test/process/dev/recipes.test.ts",
@@ -83,6 +76,40 @@ export const levels: readonly Level[] = [
       // Each mutant is a busy subprocess.
       maxConcurrency: 2,
     },
+  },
+  {
+    name: "guard",
+    usesBundle: true,
+    // They need only a server, so they run on the bundled one here, and on the system's in `postgres`.
+    files: [
+      "audit",
+      "boundary",
+      "enter",
+      "fenced-roles",
+      "guard",
+      "issuer",
+      "keys/client",
+      "keys/locks",
+      "ledger",
+      "locks",
+      "released",
+      "sessions/proof",
+      "takeover",
+    ].map((name) => `test/postgres/${name}.test.ts`),
+    vitest: {
+      globalSetup: ["test/harness/postgres-servers/global-setup.ts"],
+      maxWorkers: waitingWorkers,
+      testTimeout: 60_000,
+      hookTimeout: 60_000,
+    },
+  },
+  {
+    name: "system",
+    needs: "system",
+    usesBundle: true,
+    // A memory measurement, and an installation from a git URL. The tarball test covers the same build.
+    longRunOnly: ["test/system/agent/on-demand-scale.test.ts", "test/system/package/git-url.test.ts"],
+    vitest: { maxWorkers: waitingWorkers },
   },
   {
     name: "model",
@@ -129,6 +156,7 @@ export const levels: readonly Level[] = [
       "test/postgres/python/sources.test.ts",
       "test/postgres/migration-tools.test.ts",
       "test/postgres/quickstart.test.ts",
+      "test/postgres/takeover.test.ts",
       "test/postgres/unmodified-programs.test.ts",
       "test/postgres/gateway/process.test.ts",
       "test/postgres/workflow/recovery.test.ts",
@@ -248,30 +276,15 @@ export const levels: readonly Level[] = [
     name: "e2e",
     needs: "e2e",
     packages: [applications],
-    // Installation lifecycles, failovers, node loss and kubelet restarts take minutes, and the holder tests already
-    // exercise the sandbox's fault injection. Lower levels test the gateway, S3 and the CLI on the same real servers.
-    // `pods/jobs` represents the lifecycle of a pod, and `tasks/workloads` represents tasks.
+    // Releases and upgrades from them build several images. The other files have variants of default tests, or test
+    // the sandbox itself.
     longRunOnly: [
-      "test/e2e/boundaries/gateway.test.ts",
-      "test/e2e/boundaries/s3.test.ts",
-      "test/e2e/cli/command-line.test.ts",
-      "test/e2e/guides/migration-hook.test.ts",
-      "test/e2e/installation/chart-platforms.test.ts",
-      "test/e2e/installation/helm-lifecycle.test.ts",
-      "test/e2e/installation/installation.test.ts",
       "test/e2e/installation/release-workflow.test.ts",
       "test/e2e/installation/release.test.ts",
       "test/e2e/installation/upgrade.test.ts",
       "test/e2e/pods/active-standby-faults.test.ts",
-      "test/e2e/pods/active-standby.test.ts",
-      "test/e2e/pods/lifecycle.test.ts",
-      "test/e2e/pods/matrix.test.ts",
-      "test/e2e/pods/nodes.test.ts",
-      "test/e2e/pods/outage.test.ts",
-      "test/e2e/pods/restarts.test.ts",
       "test/e2e/sandbox/checkouts.test.ts",
       "test/e2e/sandbox/faults.test.ts",
-      "test/e2e/tasks/tasks.test.ts",
     ],
     // The files that call `sharedNodes({ concurrent: true })`. They must be adjacent to overlap.
     startFirst: [
@@ -301,8 +314,17 @@ export const levels: readonly Level[] = [
   },
 ];
 
-export const filePattern = ({ name }: Level): string => `test/${name}/**/*.test.ts`;
+export const filePatterns = ({ name, files }: Level): string[] => files ?? [`test/${name}/**/*.test.ts`];
 
 /** The test files of a level, including those of the long run. */
 export const listFiles = (level: Level): string[] =>
-  globSync(filePattern(level), { cwd: root, exclude: ["**/node_modules"] });
+  globSync(filePatterns(level), { cwd: root, exclude: ["**/node_modules"] });
+
+/** The files of a level that a run with these options includes. */
+export const selectFiles = (
+  level: Level,
+  { filter = [""], long = false }: { filter?: string[]; long?: boolean },
+): string[] =>
+  listFiles(level)
+    .filter((file) => long || !level.longRunOnly?.includes(file))
+    .filter((file) => filter.some((text) => file.includes(text)));

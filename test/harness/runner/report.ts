@@ -36,8 +36,11 @@ export const listFailures = (report: VitestReport | undefined, root: string): st
     .flatMap(({ name = "", message, assertionResults }) => [
       ...(message ? [`${name}: ${message}`] : []),
       ...assertionResults
-        .filter(({ status }) => status === "failed")
-        .map(({ fullName, failureMessages }) => `${name} > ${fullName}: ${failureMessages?.[0] ?? ""}`),
+        .filter(({ status }) => status !== "passed" && (status === "failed" || !message))
+        .map(
+          ({ status, fullName, failureMessages }) =>
+            `${name} > ${fullName}: ${failureMessages?.[0] ?? status}`,
+        ),
     ])
     .map((text) => text.replaceAll(`${root}/`, "").replaceAll(/\s+/g, " ").slice(0, 700));
 
@@ -61,34 +64,28 @@ export const countsOf = (
   };
 };
 
-/** In CI, skipped tests and steps that could not run count as failures. */
-export const strict = (result: Result): Result => ({
-  ...result,
-  failed: result.failed + result.skipped + (result.notRun === undefined ? 0 : 1),
-  skipped: 0,
-});
+/** A skipped test and a step that could not run were both requested, so they count as failures. */
+export const countFailures = ({ failed, skipped, notRun }: Result): number =>
+  failed + skipped + (notRun === undefined ? 0 : 1);
 
 const sum = (results: readonly Result[], count: (result: Result) => number) =>
   results.reduce((total, result) => total + count(result), 0);
 
 /** The last line of every run. */
-export const closingLine = (results: readonly Result[]): string => {
-  const skipped = sum(results, (result) => result.skipped);
-  const counts = `${sum(results, ({ passed }) => passed)} passed, ${sum(results, ({ failed }) => failed)} failed`;
-  return skipped > 0 ? `${counts}, ${skipped} skipped` : counts;
-};
+export const closingLine = (results: readonly Result[]): string =>
+  `${sum(results, ({ passed }) => passed)} passed, ${sum(results, countFailures)} failed`;
 
 /** 0 only if something ran and nothing failed. `levels` names the steps that are test levels. */
 export const exitCode = (results: readonly Result[], levels: readonly string[]): 0 | 1 => {
   const tests = results.filter(({ name }) => levels.includes(name));
   const ran = tests.length === 0 || sum(tests, ({ passed, failed }) => passed + failed) > 0;
-  return ran && results.length > 0 && sum(results, ({ failed }) => failed) === 0 ? 0 : 1;
+  return ran && results.length > 0 && sum(results, countFailures) === 0 ? 0 : 1;
 };
 
 /** Formats a step's result as one line. */
 export const describeResult = (result: Result): string => {
   const { name, seconds, passed, failed, skipped, notRun, note, recordedAt } = result;
-  const verdict = failed > 0 ? "FAILED" : passed > 0 ? "ok" : "-";
+  const verdict = countFailures(result) > 0 ? "FAILED" : passed > 0 ? "ok" : "-";
   const counts = [
     passed + failed + skipped > 1 || skipped > 0 ? `${passed} passed` : "",
     failed > 0 && passed + failed > 1 ? `${failed} failed` : "",

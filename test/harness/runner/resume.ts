@@ -7,7 +7,6 @@ import { createHash, hash } from "node:crypto";
 import { lstatSync, mkdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "./levels.ts";
-import { isStrict } from "./machine.ts";
 import type { Result } from "./report.ts";
 
 const directory = join(root, "node_modules/.cache/fenceline-passed");
@@ -32,7 +31,7 @@ export const hashSourceTree = (): string | undefined => {
 const hashOptions = (env: NodeJS.ProcessEnv): string => {
   const names = Object.keys(env).filter((name) => /^(FENCELINE_|KUBEBUILDER_ASSETS$)/.test(name));
   const variables = names.toSorted().map((name) => [name, env[name]]);
-  return hash("sha256", JSON.stringify([process.version, isStrict(env), variables]));
+  return hash("sha256", JSON.stringify([process.version, variables]));
 };
 
 const recordFile = (step: string, env: NodeJS.ProcessEnv) =>

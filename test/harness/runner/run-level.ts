@@ -4,14 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { installPythonPackages } from "../../../examples/demo/python.ts";
 import { python } from "../../applications/installed.ts";
-import { ClusterError } from "../local-cluster/config.ts";
 import { buildReleasedImages } from "../local-cluster/released-image.ts";
+import { describeMissing, type Missing } from "../local-cluster/requirements.ts";
 import { cacheSiteGenerator, installReleaseTools } from "../local-registry/install.ts";
 import { installSeaweed } from "../seaweedfs/install.ts";
 import { buildBundle } from "./bundle.ts";
 import { runCommand } from "./command.ts";
-import { type Level, listFiles, root } from "./levels.ts";
-import { checkPrerequisites, type Machine } from "./machine.ts";
+import { type Level, root } from "./levels.ts";
 import { installPackages } from "./packages.ts";
 import { countsOf, listFailures, type Result, type VitestReport } from "./report.ts";
 
@@ -35,28 +34,22 @@ const readReport = async (file: string): Promise<VitestReport | undefined> => {
   }
 };
 
-/** Runs the files whose path contains one of `filters`. */
+/** Runs `files`, unless the machine lacks a prerequisite of the whole level. */
 export const runLevel = async (
   level: Level,
-  filters: readonly string[],
-  machine: Machine,
+  files: readonly string[],
+  lacking: readonly Missing[],
   env: NodeJS.ProcessEnv,
 ): Promise<Result> => {
   const emptyResult = { name: level.name, seconds: 0, passed: 0, failed: 0, skipped: 0 };
-  const files = listFiles(level).filter((file) => filters.some((text) => file.includes(text)));
-  if (files.length === 0) return { ...emptyResult, note: "no test files" };
-  try {
-    const reason = level.needs && (await checkPrerequisites(level.needs, machine, console.log));
-    if (reason !== undefined) return { ...emptyResult, notRun: reason };
-  } catch (error) {
-    // An external test cluster is configured incorrectly.
-    if (error instanceof ClusterError) return { ...emptyResult, failed: 1, note: error.message };
-    throw error;
-  }
+  const blocking = lacking.filter(({ isPartial }) => !isPartial);
+  if (blocking.length > 0) return { ...emptyResult, notRun: describeMissing(blocking) };
   const start = performance.now();
+  // Most files do not use these packages, so the level still runs without them.
+  const setupFailures: string[] = [];
   for (const directory of level.packages ?? [])
     if (!(await installPackages(directory, env)))
-      return { ...emptyResult, failed: 1, note: `cannot install the packages of ${directory}` };
+      setupFailures.push(`cannot install the packages of ${directory}`);
   // The sandbox has no network. If this fails, so does the test that needs the packages.
   if (level.name === "e2e")
     for (const install of [
@@ -77,7 +70,15 @@ export const runLevel = async (
     const { code } = await runCommand(command, "shown", { ...env, ...(level.usesBundle && bundleEnv()) });
     const seconds = (performance.now() - start) / 1000;
     const found = await readReport(report);
-    return { ...emptyResult, seconds, ...countsOf(found, code), failures: listFailures(found, root) };
+    const counts = countsOf(found, code);
+    return {
+      ...emptyResult,
+      seconds,
+      ...counts,
+      failed: counts.failed + setupFailures.length,
+      failures: [...setupFailures, ...listFailures(found, root)],
+      ...(lacking.length > 0 && { note: `missing: ${lacking.map(({ name }) => name).join(", ")}` }),
+    };
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

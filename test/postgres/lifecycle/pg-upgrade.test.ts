@@ -3,12 +3,11 @@ import path from "node:path";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { makeLab, runProgram, serverEnvironment, serverUser } from "../../harness/postgres-servers/lab.ts";
-import { hasClients, programsOf } from "../../harness/postgres-servers/majors.ts";
+import { programsOf } from "../../harness/postgres-servers/majors.ts";
 import { startServer } from "../../harness/postgres-servers/server.ts";
 import { columns, fenceline, initResource, psql, rehearsalTimeout, startRehearsal } from "./rehearsal.ts";
 
-// Only conda-forge's builds include pg_upgrade.
-test.runIf(hasClients).for([14, 17] as const)(
+test.for([14, 17] as const)(
   "holders resume without an operator after pg_upgrade from %i to 18",
   rehearsalTimeout,
   async (major) => {

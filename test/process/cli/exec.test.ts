@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { EventEmitter } from "node:events";
 import { existsSync } from "node:fs";
-import { readFile, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
@@ -267,22 +267,6 @@ describe("exec when the lease is lost", { timeout }, () => {
     const run = exec(coordinator, ["true"]);
     expect(await run.ended).toBe(122);
     expect(run.stderr()).toContain("the lease was lost before the command ended (forced)");
-  });
-
-  it("SIGTSTP stops the command too, and SIGCONT continues both", async () => {
-    coordinator.on["acquire"] = () => granted("42", { leaseDurationMs: 60_000, renewAfterMs: 20_000 });
-    // Use a single process: a shell that is stopped while starting a child waits for it in state D.
-    const run = exec(coordinator, ["sh", "-c", 'echo "me $$"; exec sleep 60']);
-    await run.waitForOutput("me ");
-    const pid = Number(/me (\d+)/.exec(run.stdout())?.[1]);
-    const stateOf = async (of: number) => /\) (\S)/.exec(await readFile(`/proc/${of}/stat`, "utf8"))?.[1];
-    run.child.kill("SIGTSTP");
-    await expect.poll(() => stateOf(run.pid)).toBe("T");
-    await expect.poll(() => stateOf(pid)).toBe("T");
-    run.child.kill("SIGCONT");
-    await expect.poll(() => stateOf(pid)).not.toBe("T");
-    run.child.kill("SIGTERM");
-    expect(await run.ended).toBe(143);
   });
 });
 

@@ -1,12 +1,11 @@
 /** Runs `npm run demo` with the PostgreSQL that `npm ci` installs. */
-import { execFile, spawn } from "node:child_process";
-import { once } from "node:events";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { execFile } from "node:child_process";
 import { chmod, mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
+import { bundledPrograms } from "../../harness/postgres-servers/majors.ts";
 import { inheritedEnv } from "../../support/cli/process.ts";
 
 const demo = path.join(import.meta.dirname, "../../../deploy/demo/demo.ts");
@@ -17,8 +16,10 @@ it("is Fenced, rejects stale writes, keeps the newest row, pays once, ends there
   const directory = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
   // PostgreSQL may run as another user and needs access to the directory.
   await chmod(directory, 0o755);
+  // The demo prefers a server on the PATH to any other that the machine has.
+  const PATH = [bundledPrograms(), inheritedEnv.PATH].join(path.delimiter);
   const { stdout } = await promisify(execFile)(process.execPath, [demo], {
-    env: { ...inheritedEnv, HOME: "/nonexistent", TMPDIR: directory },
+    env: { ...inheritedEnv, PATH, HOME: "/nonexistent", TMPDIR: directory },
   });
   expect(stdout).toMatch(/alice │ granted token \d+ \(Fenced\)\n[^]*bob +│ granted token \d+ \(Fenced\)\n/);
   expect(stdout).toMatch(/GUARANTEE .*\n +orders +\d+ +Fenced +True /);
@@ -49,38 +50,3 @@ it.each([
     promisify(execFile)(process.execPath, [demo, ...flags], { env: { PATH: "/nonexistent" } }),
   ).rejects.toMatchObject({ code: 1, stdout: "", stderr: `demo: ${message}\n` });
 });
-
-/** Lists running processes whose environment contains `text`. */
-const findProcesses = (text: string): string[] =>
-  readdirSync("/proc").filter((pid) => {
-    try {
-      return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/environ`, "utf8").includes(text);
-    } catch {
-      return false;
-    }
-  });
-
-// Finding leftover processes requires Linux's /proc.
-it.runIf(existsSync("/proc/self/environ")).each(["SIGINT", "SIGHUP"] as const)(
-  "exits quietly and cleans up on %s while a worker is frozen",
-  { timeout: 120_000 },
-  async (signal) => {
-    const directory = await mkdtemp(path.join(tmpdir(), "fenceline demo "));
-    await chmod(directory, 0o755);
-    const child = spawn(process.execPath, [demo], {
-      env: { ...inheritedEnv, HOME: "/nonexistent", TMPDIR: directory },
-      stdio: ["ignore", "pipe", "pipe"],
-    });
-    let output = "";
-    let complained = "";
-    child.stdout.on("data", (text) => (output += text));
-    child.stderr.on("data", (text) => (complained += text));
-    await expect.poll(() => output, { timeout: 60_000 }).toContain("kill -STOP alice");
-    child.kill(signal);
-    const [code] = await once(child, "close");
-    expect({ code, complained }).toEqual({ code: 130, complained: "" });
-    await expect.poll(() => findProcesses(directory), { timeout: 20_000 }).toEqual([]);
-    expect(await readdir(directory)).toEqual([]);
-    await rm(directory, { recursive: true });
-  },
-);

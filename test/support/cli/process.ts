@@ -88,8 +88,16 @@ export const exec = (
     launcher,
   );
 
-/** Whether a process exists and is not a zombie. */
+/**
+ * Whether a process exists. In a Linux container without an init process, an orphan stays a zombie, which counts as exited.
+ * @throws Error if `pid` is not a valid PID.
+ */
 export const isAlive = async (pid: number): Promise<boolean> => {
-  const stat = await readFile(`/proc/${pid}/stat`, "utf8").catch(() => undefined);
-  return stat !== undefined && !/\) [ZX] /.test(stat);
+  const stat = await readFile(`/proc/${pid}/stat`, "utf8").catch(() => "");
+  try {
+    return process.kill(pid, 0) && !/\) [ZX] /.test(stat);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ESRCH") return false;
+    throw error;
+  }
 };

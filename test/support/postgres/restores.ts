@@ -5,7 +5,7 @@ import path from "node:path";
 import { promisify } from "node:util";
 import { until } from "../../harness/local-cluster/process.ts";
 import { serverEnvironment, serverUser } from "../../harness/postgres-servers/lab.ts";
-import { hasClients, type Major } from "../../harness/postgres-servers/majors.ts";
+import type { Major } from "../../harness/postgres-servers/majors.ts";
 import type { PostgresServer } from "../../harness/postgres-servers/server.ts";
 
 /** Runs a client program of the server's major version. Callers detect restore errors by inspecting the database. */
@@ -247,7 +247,7 @@ export const restores: readonly Restore[] = [
     from: "guarded by a superuser",
     by: "postgres",
     // The npm server builds lack pg_dump, and pg_dump 15 rejects newer servers.
-    into: hasClients ? [16, 17, 18] : [],
+    into: [16, 17, 18],
     needs: "install",
   },
   {

@@ -2,7 +2,7 @@ import { globSync } from "node:fs";
 import { expect, it } from "vitest";
 import { levels, listFiles, root } from "../../harness/runner/levels.ts";
 
-const files = levels.flatMap(listFiles);
+const files = levels.filter((level) => level.files === undefined).flatMap(listFiles);
 
 it("every test file belongs to exactly one level", () => {
   const all = globSync("**/*.{test,spec}.{ts,mts,cts,js,mjs,cjs}", {
@@ -16,6 +16,7 @@ it.each(levels)("the $name level has test files, including those that it names",
   expect(listFiles(level)).not.toEqual([]);
   expect(listFiles(level)).toEqual(
     expect.arrayContaining([
+      ...(level.files ?? []),
       ...(level.longRunOnly ?? []),
       ...(level.startFirst ?? []),
       ...(level.startLast ?? []),

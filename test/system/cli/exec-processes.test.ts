@@ -139,6 +139,22 @@ describe("exec as a wrapper", { timeout }, () => {
     expect(await run.ended).toBe(4);
   });
 
+  it("SIGTSTP stops the command too, and SIGCONT continues both", async () => {
+    coordinator.on["acquire"] = () => granted("42", { leaseDurationMs: 60_000, renewAfterMs: 20_000 });
+    // Use a single process: a shell that is stopped while starting a child waits for it in state D.
+    const run = exec(coordinator, ["sh", "-c", 'echo "me $$"; exec sleep 60']);
+    await run.waitForOutput("me ");
+    const pid = Number(/me (\d+)/.exec(run.stdout())?.[1]);
+    const stateOf = async (of: number) => /\) (\S)/.exec(await readFile(`/proc/${of}/stat`, "utf8"))?.[1];
+    run.child.kill("SIGTSTP");
+    await expect.poll(() => stateOf(run.pid)).toBe("T");
+    await expect.poll(() => stateOf(pid)).toBe("T");
+    run.child.kill("SIGCONT");
+    await expect.poll(() => stateOf(pid)).not.toBe("T");
+    run.child.kill("SIGTERM");
+    expect(await run.ended).toBe(143);
+  });
+
   it("passes inherited file descriptors and none of its event loop", async () => {
     const file = join(coordinator.directory, "three");
     const script = "echo three >&3; cat <&7; ls -l /proc/$$/fd";

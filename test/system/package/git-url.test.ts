@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
 import { releaseVersion } from "../../../src/api/release.ts";
 import { npm } from "../../support/package-consumers.ts";
-import { copySource, installPackage, writeLate } from "./install.ts";
+import { copySource, installPackage, writeLate } from "../../process/package/install.ts";
 
 const run = promisify(execFile);
 

@@ -5,7 +5,6 @@ import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, it, type TestContext, vi } from "vitest";
 import { allPackages, missing, type Purpose } from "../../harness/local-cluster/requirements.ts";
-import { isStrict, maySetUp } from "../../harness/runner/machine.ts";
 import {
   closingLine,
   countsOf,
@@ -13,7 +12,6 @@ import {
   exitCode,
   listFailures,
   type Result,
-  strict,
   type VitestReport,
 } from "../../harness/runner/report.ts";
 
@@ -82,9 +80,9 @@ describe("the closing line and the exit code", () => {
     expect(exitCode([lint, unit], levels)).toBe(0);
   });
 
-  it("report failed and skipped tests", () => {
+  it("count skipped tests as failed", () => {
     const results = [result("lint", { failed: 1 }), result("unit", { passed: 3, skipped: 2 })];
-    expect(closingLine(results)).toBe("3 passed, 1 failed, 2 skipped");
+    expect(closingLine(results)).toBe("3 passed, 3 failed");
     expect(exitCode(results, levels)).toBe(1);
   });
 
@@ -94,45 +92,15 @@ describe("the closing line and the exit code", () => {
     expect(exitCode([lint], levels)).toBe(0);
   });
 
-  it("report a level that cannot run, and fail only in CI", () => {
+  it("fail for a level that cannot run", () => {
     const e2e = result("e2e", { notRun: "pods need root" });
-    expect(exitCode([unit, e2e], levels)).toBe(0);
-    expect(describeResult(e2e)).toContain("not run: pods need root");
-    expect(closingLine([unit, strict(e2e)])).toBe("40 passed, 1 failed");
-    expect(exitCode([unit, strict(e2e)], levels)).toBe(1);
-  });
-
-  it("fail for a skipped test in CI", () => {
-    expect(strict(result("unit", { passed: 1, skipped: 1 }))).toMatchObject({
-      passed: 1,
-      failed: 1,
-      skipped: 0,
-    });
+    expect(describeResult(e2e)).toMatch(/^FAILED .*not run: pods need root/);
+    expect(closingLine([unit, e2e])).toBe("40 passed, 1 failed");
+    expect(exitCode([unit, e2e], levels)).toBe(1);
   });
 });
 
 describe("machine setup", () => {
-  const bystander = { asked: false, strict: false, root: false, debian: true, terminal: true };
-
-  it("runs on request, in CI, or as root on Debian without a terminal", () => {
-    expect(maySetUp(bystander)).toBe(false);
-    expect(maySetUp({ ...bystander, asked: true })).toBe(true);
-    expect(maySetUp({ ...bystander, strict: true })).toBe(true);
-    expect(maySetUp({ ...bystander, root: true })).toBe(false);
-    expect(maySetUp({ ...bystander, root: true, terminal: false })).toBe(true);
-    expect(maySetUp({ ...bystander, root: true, terminal: false, debian: false })).toBe(false);
-  });
-
-  it("detects CI from the environment", () => {
-    expect([{}, { CI: "" }, { CI: "0" }, { CI: "false" }].map(isStrict)).toEqual([
-      false,
-      false,
-      false,
-      false,
-    ]);
-    expect([{ CI: "true" }, { CI: "1" }, { CI: "yes" }].map(isStrict)).toEqual([true, true, true]);
-  });
-
   it("lists exactly the required packages in .ci/packages", async () => {
     const lines = (await readFile(join(root, ".ci/packages"), "utf8")).split("\n");
     const listed = lines.filter((line) => line !== "" && !line.startsWith("#"));
@@ -178,24 +146,28 @@ const npmTest = (args: string[], more: NodeJS.ProcessEnv = {}, checkout = root) 
 
 describe("npm test", () => {
   it("runs a filtered level, ignores inherited cluster settings and prints a summary", async () => {
-    const filters = ["--filter", "unit/harness/environment.test.ts", "--filter", "there is no such file"];
+    const filters = ["--filter", "unit/harness/environment.test.ts"];
     const { code, lines } = await npmTest(["--level", "unit", ...filters]);
     expect(lines.at(-1)).toBe("1 passed, 0 failed");
     expect(code).toBe(0);
   }, 30_000);
 
-  it("fails when no test ran, and names the level", async () => {
-    const { code, lines } = await npmTest(["--level", "unit", "--filter", "there is no such file"]);
-    expect(lines.at(-1)).toBe("0 passed, 0 failed");
-    expect(lines.join("\n")).toMatch(/unit .* no test files/);
-    expect(code).toBe(1);
-  }, 30_000);
+  it.for([
+    ["no-such-file", "check the path"],
+    ["e2e/pods/jobs", "use --level e2e"],
+    ["seeds-second-range", "use --long --level sim"],
+  ] as const)("rejects the filter %s, which selects no file, beside one that does", async ([filter, fix]) => {
+    expect(await npmTest(["unit/harness/environment", filter])).toMatchObject({
+      code: 2,
+      errors: `--filter ${filter}: no test file of this run matches; ${fix}\n`,
+    });
+  });
 
   it("fails when an external test cluster is only partly configured", async () => {
-    const { code, lines } = await npmTest(["--level", "cluster"], { FENCELINE_TEST_CONTEXT: "mine" });
-    expect(lines.at(-1)).toBe("0 passed, 1 failed");
-    expect(lines.join("\n")).toMatch(/FENCELINE_TEST_CONTEXT is set but/);
-    expect(code).toBe(1);
+    expect(await npmTest(["--level", "cluster"], { FENCELINE_TEST_CONTEXT: "mine" })).toMatchObject({
+      code: 2,
+      errors: expect.stringMatching(/^FENCELINE_TEST_CONTEXT is set but/),
+    });
   }, 30_000);
 
   it("rejects an unknown level or option in one line", async () => {
@@ -232,6 +204,7 @@ const makeCheckout = async (files: Record<string, string>, { onTestFinished }: T
     "test/harness/local-cluster",
     "test/harness/local-registry",
     "test/harness/seaweedfs",
+    "test/support",
     "node_modules/.bin",
     "node_modules/vitest",
   ];
@@ -267,6 +240,36 @@ it.for(["unit", "contract"])(
   },
 );
 
+describe("the two test commands", { timeout: 60_000 }, () => {
+  const files = Object.fromEntries(
+    ["unit", "system", "model"].map((level) => [`test/${level}/a.test.ts`, testFile("")]),
+  );
+  /** It has neither the levels' programs nor apt-get, so nothing is installed. */
+  const bare = { PATH: "/nonexistent" };
+
+  it("npm test needs no other program, and names the levels that it leaves out", async (context) => {
+    const { run } = await makeCheckout(files, context);
+    const { code, lines } = await run("a.test", bare);
+    expect(lines.slice(-3)).toEqual([
+      "npm run test:integration runs these levels: system, model, postgres, sdk, s3, cluster, e2e",
+      "",
+      "1 passed, 0 failed",
+    ]);
+    expect(code).toBe(0);
+  });
+
+  it("the integration run names missing programs first, runs what it can, and fails", async (context) => {
+    const { run } = await makeCheckout(files, context);
+    const { code, lines } = await run("--integration", bare);
+    const [beforeTests] = lines.join("\n").split("\n== ");
+    expect(beforeTests).toMatch(
+      /Some tests of the system level will fail[^]*python3[^]*The model level will fail[^]*apt-get install spin/,
+    );
+    expect(lines.at(-1)).toBe("1 passed, 1 failed");
+    expect(code).toBe(1);
+  });
+});
+
 describe("npm test --resume", { timeout: 120_000 }, () => {
   /** The steps that the summary reports as taken from an earlier run. */
   const resumed = ({ lines }: RunnerOutput) =>
@@ -301,7 +304,6 @@ ${await readFile(join(root, "vitest.config.ts"), "utf8")}`;
     expect(await resume()).toEqual(["generated"]);
     expect(resumed(await run("--level generated"))).toEqual([]);
     expect(await resume(" --long")).toEqual([]);
-    expect(await resume("", { CI: "true" })).toEqual([]);
     expect(await resume("", { FENCELINE_RECOVERY: "all" })).toEqual([]);
     await write("ignored.log", "");
     expect(await resume(" --long")).toEqual(["generated"]);
@@ -331,7 +333,7 @@ ${await readFile(join(root, "vitest.config.ts"), "utf8")}`;
     );
     const resume = async (env = {}) => (await run("--level unit --resume", env)).lines.at(-1);
     expect((await run("--level unit --filter a.test")).lines.at(-1)).toBe("1 passed, 0 failed");
-    expect(await resume({ SKIP: "1" })).toBe("1 passed, 0 failed, 1 skipped");
+    expect(await resume({ SKIP: "1" })).toBe("1 passed, 1 failed");
     expect(await resume()).toBe("2 passed, 0 failed");
     expect(await resume({ FAIL: "1" })).toBe("2 passed, 0 failed");
     expect((await run("--level unit --filter b.test", { FAIL: "1" })).code).toBe(1);

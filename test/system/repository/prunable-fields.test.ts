@@ -27,8 +27,12 @@ test.each([
   ["FencedResource", "dc53770"],
   ["FencedResource", "158f451"],
   ["FencedResource", "388092f"],
+  ["FencedResource", "3850b29e"],
+  ["FencedResource", "45b9972f"],
   ["FencedTask", "158f451"],
   ["FencedTask", "388092f"],
+  ["FencedTask", "3850b29e"],
+  ["FencedTask", "45b9972f"],
 ] as const)("every field of a %s that the CRD of %s prunes is checked for loss", (kind, commit) => {
   const file = `crds/fenceline.dev_${kind.toLowerCase()}s.yaml`;
   const older = readSpec(execFileSync("git", ["show", `${commit}:${file}`], { encoding: "utf8" }));
