@@ -1,4 +1,4 @@
-/** Paths of the applications that `npm test` installs from package.json, requirements.txt and go.mod. */
+/** Paths of the applications that the test runner installs from package.json, requirements.txt and go.mod. */
 import path from "node:path";
 
 export const applicationFile = (file: string): string => path.join(import.meta.dirname, file);
