@@ -1,5 +1,5 @@
 /**
- * `npm run demo:screenshot`: runs the demo and renders its output as the README's picture. Requires `rsvg-convert` and
+ * `npm run demo:screenshot`: runs the demo and renders its output as the manual's picture. Requires `rsvg-convert` and
  * the font DejaVu Sans Mono (Debian: librsvg2-bin, fonts-dejavu-core).
  */
 import { execFileSync } from "node:child_process";

@@ -1,0 +1,26 @@
+"""Writes after another worker has taken over the lock. The project's README runs it against `fenceline dev`."""
+
+import os
+import subprocess
+
+from fenceline import LockLost, lock
+from fenceline.psycopg import transaction
+from psycopg_pool import ConnectionPool
+
+
+def stall():
+    """Expires the lease without notifying its holder, as a long pause would."""
+    for fault in ("pause", "expire"):
+        subprocess.run(["fenceline", "dev", fault, "shop/orders"], check=True, stdout=subprocess.DEVNULL)
+
+
+with ConnectionPool(os.environ["DATABASE_URL"]) as pool:
+    with pool.connection() as connection:
+        connection.execute("create table if not exists orders (packed_by text)")
+    try:
+        with lock("shop/orders") as old:
+            stall()
+            with lock("shop/orders"), transaction(old, pool) as cursor:  # A successor holds the lock.
+                cursor.execute("insert into orders values ('stale')")
+    except LockLost as error:
+        print("PostgreSQL rejected the write:", error.__cause__.diag.message_primary)
