@@ -1,5 +1,5 @@
 # Generated from the chart's defaults by `npm run render`. Do not edit.
-# The default image is never pulled. To use your own, see fenceline docs getting-started/installation#build-from-source.
+# The default image is never pulled. To use your own, see fenceline docs getting-started/installation#the-default-image.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -9,7 +9,7 @@ import path from "node:path";
 const root = path.join(import.meta.dirname, "..");
 
 const notice = `# Generated from the chart's defaults by \`npm run render\`. Do not edit.
-# The default image is never pulled. To use your own, see fenceline docs getting-started/installation#build-from-source.
+# The default image is never pulled. To use your own, see fenceline docs getting-started/installation#the-default-image.
 `;
 
 const namespace = `apiVersion: v1

@@ -9,8 +9,8 @@ import { examplesDirectory, start, type Variables } from "./programs.ts";
 /** These make a short run start faster. */
 export const javaFlags = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
-/** One for each checkout, because their jars have the same version. */
-const repository = path.join(
+/** The local Maven repository. There is one for each checkout, because their jars have the same version. */
+export const repository = path.join(
   process.env["XDG_CACHE_HOME"] || path.join(homedir(), ".cache"),
   "fenceline/maven",
   hash("sha256", examplesDirectory).slice(0, 16),

@@ -281,7 +281,7 @@ test("the API server accepts the examples in the chart's README", async () => {
 
 test("the documented uninstall without Helm keeps exactly the CRDs and the namespace", async () => {
   const guide = readFileSync(path.join(root, "docs/operations/upgrade.md"), "utf8");
-  const [, file = "", selector = ""] = /`kubectl delete -f "\$RELEASE\/(\S+)" -l '(\S+)'`/.exec(guide) ?? [];
+  const [, file = "", selector = ""] = /`kubectl delete -f deploy\/(\S+) -l '(\S+)'`/.exec(guide) ?? [];
   const deleted = async (...flags: string[]) =>
     (
       await cluster.kubectl([

@@ -1,6 +1,7 @@
 import path from "node:path";
 import { expect, test } from "vitest";
 import { python, pythonEnvironment } from "../applications/installed.ts";
+import { prepareClone, readNpmSettings } from "../support/cli/clone.ts";
 import { expectLines, followGuide, prepareReader, slowly } from "../support/cli/reader.ts";
 import { listBlocks } from "../support/markdown-commands.ts";
 
@@ -30,12 +31,8 @@ test("the quickstart works as printed", { timeout: 300_000 }, async () => {
 test("the TypeScript guide's worker reaches a rejected write", { timeout: 300_000 }, async () => {
   const guide = "docs/guides/typescript.md";
   const [program = ""] = listBlocks(guide, "js");
-  const worker = program
-    .replace('"fenceline"', JSON.stringify(import.meta.resolve("../../src/client/index.ts")))
-    .replace('"pg"', JSON.stringify(import.meta.resolve("pg")));
-  const output = await followGuide(
-    guide,
-    prepareReader({ "worker.mjs": worker }, {}, [path.dirname(process.execPath)]),
-  );
+  const env = { ...(await readNpmSettings()), CLONE: (await prepareClone()).clone };
+  const files = { "package.json": "{}", "worker.mjs": program };
+  const output = await followGuide(guide, prepareReader(files, env, [path.dirname(process.execPath)]));
   expect(output).toContain(listBlocks(guide, "text").join(""));
 });

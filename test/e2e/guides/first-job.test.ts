@@ -12,7 +12,7 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
 import { clientPrograms } from "../../harness/postgres-servers/installed.ts";
 import { installCommand } from "../../support/cli/terminal.ts";
-import { ensureInstalled, loadPostgresImage, withRelease } from "../../support/e2e/installation.ts";
+import { ensureInstalled, loadPostgresImage } from "../../support/e2e/installation.ts";
 import { startReachable } from "../../support/e2e/shop.ts";
 import { listBlocks, readShellBlock, runMarkdownCommands } from "../../support/markdown-commands.ts";
 
@@ -20,16 +20,14 @@ const root = path.join(import.meta.dirname, "../../..");
 const lab = sharedNodes({ concurrent: true });
 beforeAll(() => ensureInstalled(lab));
 
-/** An empty directory outside the checkout, and the environment of a reader who has the CLI and a packaged chart. */
+/** An empty directory outside the checkout, and the environment of a reader who has the CLI. */
 const prepareReader = async () => {
   const home = mkdtempSync(path.join(inject("postgres").folder, "reader-"));
   const cwd = path.join(home, "work");
   mkdirSync(cwd);
   const shell = await shellEnvironment(lab.access);
   const programs = [installCommand(home), clientPrograms(), shell["PATH"]];
-  const env = { ...shell, PATH: programs.join(":"), HOME: home, RELEASE: home };
-  const pack = 'helm package "$0" && mv "fenceline-$1.tgz" "fenceline-chart-$1.tgz"';
-  await exec("sh", ["-c", pack, path.join(root, "charts/fenceline"), releaseVersion], { cwd: home, env });
+  const env = { ...shell, PATH: programs.join(":"), HOME: home };
   return { cwd, env };
 };
 
@@ -63,7 +61,7 @@ test("the first-job tutorial works as printed", { timeout: 400_000 }, async () =
   // Stops the port forward if a step fails.
   const trap = "```sh\ntrap 'jobs -p | xargs -r kill || true' EXIT\n```\n\n";
   const commands = trap + page.replaceAll("15432", String(port));
-  const output = await withRelease(lab, () => runMarkdownCommands(commands, env, cwd));
+  const output = await runMarkdownCommands(commands, env, cwd);
   expect(output.join("")).toContain("stale_fencing_token");
 });
 

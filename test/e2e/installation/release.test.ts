@@ -164,7 +164,7 @@ test("a release that failed after pushing the image finishes with that image", a
   cpSync(output, files, { recursive: true });
   expect(readFileSync(path.join(files, "image.txt"), "utf8")).toBe(`${image}\n`);
   const page = readFileSync(path.join(root, "docs/getting-started/installation.md"), "utf8");
-  const documented = page.split("\n## Install the CLI")[0]?.match(/(?<=^\| `)[^`]+/gm);
+  const documented = page.split("\n## Get a release")[1]?.match(/(?<=^\| `)[^`]+/gm);
   expect(readdirSync(files).toSorted()).toEqual(documented?.toSorted());
   expect((await shell("sha256sum --check SHA256SUMS")).match(/: OK$/gm)).toHaveLength(8);
   const packed = path.join(files, `fenceline-${releaseVersion}.tgz`);
@@ -329,7 +329,7 @@ test("the unpacked site serves its pages, their assets and a search index of the
 test("the released chart installs Fenceline, and a Job runs", async () => {
   await deleteTestNamespaces(lab);
   await uninstall();
-  await follow("fenceline doctor --pre");
+  await follow('helm install fenceline "$RELEASE');
   expect(await runJob()).toEqual([image]);
   const report = await shell("kubectl fence doctor --wait 60");
   expect(report).not.toMatch(/^ {2}(warning|error|not checked) /m);

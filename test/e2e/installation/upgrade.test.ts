@@ -3,7 +3,7 @@
  * pods of that commit write. The images are built beforehand, because the sandbox has no network: run this file with
  * `npm run test:long -- --level e2e --filter installation/upgrade`.
  */
-import { rename, writeFile } from "node:fs/promises";
+import { rename, symlink, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
 import { chart } from "../../../deploy/render.ts";
@@ -55,6 +55,7 @@ beforeAll(async () => {
   await helm(lab, ["package", chart, "--destination", shell.directory]);
   const archive = (name: string) => path.join(shell.directory, `${name}-${releaseVersion}.tgz`);
   await rename(archive("fenceline"), archive("fenceline-chart"));
+  await symlink(path.dirname(chart), path.join(shell.directory, "charts"));
 }, 900_000);
 afterAll(uninstall);
 
@@ -197,7 +198,7 @@ test.each(releasedCommits)(
         ...tasks.map((shop) => expectUndisturbed(shop, `${shop.name}-1`)),
       ]);
 
-    await shell.run(guide, "helm upgrade");
+    await shell.run(guide, "charts/fenceline", { IMAGE_REPOSITORY: repository });
     await expectControllers(currentImage);
     await expectAllUndisturbed();
     expect(await readSchemaVersion(db)).toBe(releasedSchema);
@@ -296,7 +297,7 @@ test("holders of resources and keys write through an upgrade from 0.2.0 and a ro
   await expect.poll(() => accounts.kubectl(...heartbeats), slowly).toMatch(/^lease/);
   expect(await readSchemaVersion(db)).toBe(6);
 
-  await shell.run(guide, "helm upgrade");
+  await shell.run(guide, "$RELEASE");
   await expectControllers(currentImage);
   await expectAllWriting();
   await shell.run(guide, "guard install");

@@ -1,9 +1,7 @@
-import { symlinkSync } from "node:fs";
-import path from "node:path";
 import { expect, test } from "vitest";
 import { examples } from "../../../examples/demo/catalog.ts";
-import { javaClassPath, javaFlags } from "../../../examples/demo/java.ts";
-import { followGuide, prepareReader } from "../../support/cli/reader.ts";
+import { javaFlags, repository } from "../../../examples/demo/java.ts";
+import { copyClient, followGuide, prepareReader } from "../../support/cli/reader.ts";
 import { listBlocks } from "../../support/markdown-commands.ts";
 import { describeJavaPackage } from "../java/suite.ts";
 import { isLongRun, prepareMatrix, runReadmeCommand, timeout } from "./matrix.ts";
@@ -36,10 +34,15 @@ describeJavaPackage();
 test("the Java guide's worker reaches a rejected write", { timeout }, async () => {
   const page = "docs/guides/java.md";
   const [program = ""] = listBlocks(page, "java");
-  const reader = prepareReader({ "Worker.java": program }, { JDK_JAVA_OPTIONS: javaFlags.join(" ") });
-  for (const jar of javaClassPath().split(path.delimiter))
-    if (/(fenceline|postgresql)-[^/]+\.jar$/.test(jar))
-      symlinkSync(jar, path.join(reader.home, path.basename(jar)));
+  const reader = prepareReader(
+    { "Worker.java": program },
+    {
+      JAVA_HOME: process.env["JAVA_HOME"],
+      JDK_JAVA_OPTIONS: javaFlags.join(" "),
+      MAVEN_OPTS: `${process.env["MAVEN_OPTS"] ?? ""} -Dmaven.repo.local=${repository}`,
+    },
+  );
+  copyClient("java", reader.home);
   const output = await followGuide(page, reader);
   expect(output).toContain(listBlocks(page, "text").join(""));
 });

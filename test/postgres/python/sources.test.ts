@@ -1,10 +1,11 @@
-/** Static checks of the Python code, and the programs of the README and the guide. */
+/** Static checks of the Python code, and the programs of the guide. */
 import { mkdtemp, readFile, symlink, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { expect, inject, test } from "vitest";
 import { python, pythonVariables } from "../../../examples/demo/python.ts";
 import { root } from "../../harness/runner/levels.ts";
-import { expectLines, followGuide, prepareReader, slowly } from "../../support/cli/reader.ts";
+import { cacheWheels } from "../../support/cli/clone.ts";
+import { copyClient, followGuide, prepareReader } from "../../support/cli/reader.ts";
 import { listBlocks } from "../../support/markdown-commands.ts";
 import { isLongRun } from "../examples/matrix.ts";
 import { pytest, runPython, timeout } from "./suite.ts";
@@ -52,45 +53,32 @@ const page = "docs/guides/python.md";
 const findBlock = (language: string, text: string) =>
   listBlocks(page, language).find((block) => block.includes(text)) ?? "";
 
-const preparePythonReader = async (files: Record<string, string>) =>
-  prepareReader(
-    files,
-    await pythonVariables("langgraph"),
-    path.isAbsolute(python) ? [path.dirname(python)] : [],
-  );
-
-test("the README's program reaches a rejected write", { timeout }, async () => {
-  const { open } = await preparePythonReader({ "stale.py": listBlocks("README.md", "python").join("") });
-  const [, install = "", run = ""] = listBlocks("README.md", "sh");
-  await using server = open(install.slice(install.indexOf("fenceline dev")));
-  await expectLines(server.output, "database URL");
-  await using program = open(run);
-  await expect.poll(program.exitCode, slowly).toBe(1);
-  await expectLines(program.output, "stale_fencing_token\nfenceline.LockLost");
-});
+const programs = path.isAbsolute(python) ? [path.dirname(python)] : [];
 
 test("the guide's worker reaches a rejected write", { timeout }, async () => {
-  const output = await followGuide(
-    page,
-    await preparePythonReader({ "worker.py": findBlock("python", "while True") }),
-  );
+  const files = { "worker.py": findBlock("python", "while True") };
+  const reader = prepareReader(files, await cacheWheels(), programs);
+  copyClient("python", reader.home);
+  const output = await followGuide(page, reader);
   expect(output).toContain(listBlocks(page, "text").join(""));
 });
 
 test("the guide's worker reaches a rejected checkpoint with the LangGraph section's parts", {
   timeout,
 }, async () => {
-  const reader = await preparePythonReader({
+  const files = {
     "worker.py": findBlock("python", "while True").replace(
       /^RESOURCE[^]+?(?=^while)/m,
       findBlock("python", "StateGraph"),
     ),
     "threads.yaml": findBlock("yaml", "checkpoints"),
-  });
+  };
+  const reader = prepareReader(files, await pythonVariables("langgraph"), programs);
   const output = await followGuide(page, reader, (commands) =>
     commands
       .replace("--postgres", "--postgres -f threads.yaml")
-      .replace(/^psql .*/m, findBlock("sh", "saver.setup").replace(/^pip .*/, ""))
+      .replace(/^psql .*/m, findBlock("sh", "saver.setup"))
+      .replaceAll(/^(pip |.*\.venv).*/gm, "")
       .replaceAll("shop/accounts", "shop/threads"),
   );
   expect(output).toContain(listBlocks(page, "text").join(""));
