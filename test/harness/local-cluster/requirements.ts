@@ -53,6 +53,7 @@ const programs: Record<Purpose, readonly (readonly [program: string, use: string
       ["/usr/lib/postgresql/15/bin/pg_repack", "rebuilds guarded tables", "postgresql-15-repack"],
       ["/usr/share/doc/postgresql-15-partman", "maintains guarded partitions", "postgresql-15-partman"],
       ["/usr/sbin/pgbouncer", "is the pooler between workers and server", "pgbouncer"],
+      ["/usr/share/doc/python3-venv", "runs the README's Python example", "python3-venv"],
       ["javac", "compiles the Java package", "openjdk-17-jdk-headless"],
       ["mvn", "builds and tests the Java package", "maven"],
       ["/usr/sbin/nginx", "is a service behind the gateway", "nginx-light"],

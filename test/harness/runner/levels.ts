@@ -23,7 +23,7 @@ export interface Level {
   longRunOnly?: string[];
   /** The slowest files. They start first, so that the level does not end with one busy worker. */
   startFirst?: string[];
-  /** Soak tests. They are CPU-bound for minutes, so they or the slowest files would time out if they overlapped. */
+  /** Files that would slow the others down, such as soak tests that are CPU-bound for minutes. */
   startLast?: string[];
   vitest?: TestProjectInlineConfiguration["test"];
 }
@@ -156,6 +156,7 @@ export const levels: readonly Level[] = [
       "test/postgres/python/sources.test.ts",
       "test/postgres/migration-tools.test.ts",
       "test/postgres/quickstart.test.ts",
+      "test/postgres/readme.test.ts",
       "test/postgres/takeover.test.ts",
       "test/postgres/unmodified-programs.test.ts",
       "test/postgres/gateway/process.test.ts",
@@ -300,6 +301,8 @@ export const levels: readonly Level[] = [
       "test/e2e/sandbox/pods.test.ts",
       "test/e2e/sandbox/checkouts.test.ts",
     ],
+    // It uninstalls the chart, which a later file would have to install again.
+    startLast: ["test/e2e/guides/readme.test.ts"],
     vitest: {
       globalSetup: [
         "test/harness/local-cluster/global-setup-nodes.ts",

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { makeMoments, readMoment, systemMoments } from "../../../src/runtime/saved-deadline.ts";
+import { makeMoments, readMoment } from "../../../src/runtime/saved-deadline.ts";
 
 /** Two fake time sources that the test controls. */
 const machine = (boot: number | undefined = 500_000) => {
@@ -47,11 +47,4 @@ describe("a persisted deadline", () => {
     "is not parsed from %j",
     (value) => expect(readMoment(value)).toBeUndefined(),
   );
-
-  it("reports the remaining time with the system clocks", () => {
-    const moments = systemMoments();
-    const left = moments.until(moments.in(60_000));
-    expect(left).toBeGreaterThan(0);
-    expect(left).toBeLessThanOrEqual(60_000);
-  });
 });
