@@ -126,7 +126,9 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
         fenced(namespace, "orders"),
         fencedBody(namespace, "orders", {}, uid),
       );
-      expect([named.status, named.reason]).toEqual([404, "NotFound"]);
+      // Kubernetes 1.33 checks the UID precondition first, as every version does for a Lease.
+      expect(`${named.status} ${named.reason}`).toBeOneOf(["404 NotFound", "409 Conflict"]);
+      expect((await send(admin, "GET", fenced(namespace, "orders"))).status).toBe(404);
     });
 
     it("rejects a name or namespace that differs from the URL", async () => {

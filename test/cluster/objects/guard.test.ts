@@ -1,9 +1,11 @@
 /** The driver and its policies, with the chart's permissions, a real API server and the real controller manager. */
 import { randomUUID } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, afterEach, describe, expect, test } from "vitest";
+import { parse } from "yaml";
 import { chart, template } from "../../../deploy/render.ts";
 import { maxGuardedObjects } from "../../../src/api/crds/boundaries/kubernetes.ts";
 import { parseFencedResource } from "../../../src/api/crds/fenced-resource.ts";
@@ -57,11 +59,18 @@ const kubectl = (words: string, ...more: string[]) =>
 const submit = (verb: string, object: object, ...more: readonly string[]) =>
   lab.kubectl([verb, "-f", "-", "-o", "json", ...more], { input: JSON.stringify(object) });
 const read = async (id: string) => JSON.parse(await kubectl(`get ${id} -o json`));
-const holding = (name: string, token: number) => [
-  "--as=holder",
-  "--as-group=system:masters",
-  `--as-user-extra=fenceline.dev/token=shop/${name}:${token}`,
-];
+/** Writes a kubeconfig that presents the token, because kubectl 1.33 has no flag for a user's extra fields. */
+const holding = (name: string, token: number) => {
+  const config = parse(readFileSync(lab.kubeconfig, "utf8"));
+  Object.assign(config.users[0].user, {
+    as: "holder",
+    "as-groups": ["system:masters"],
+    "as-user-extra": { "fenceline.dev/token": [`shop/${name}:${token}`] },
+  });
+  const file = path.join(lab.folder, `${randomUUID()}.kubeconfig`);
+  writeFileSync(file, JSON.stringify(config));
+  return [`--kubeconfig=${file}`];
+};
 
 const reach = (name: string, objects: readonly object[], namespace = "shop") => {
   const { spec, metadata } = fencedObjects(namespace, name, objects);
