@@ -83,7 +83,7 @@ const login = { name: "orders-db" };
 const postgresql = { secretRef: login, tables: [table] };
 
 describe("rejected on create", () => {
-  test.each<[string, object, string]>([
+  test.each<[string, object, string | RegExp]>([
     [
       "timings without room for two lost renewals",
       { lease: { durationSeconds: 15, renewIntervalSeconds: 6 } },
