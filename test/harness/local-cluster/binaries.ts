@@ -7,7 +7,7 @@ import { buildProgram, cached, type ProgressReporter, reportToStderr, withProgre
 import { moduleDirectory } from "./config.ts";
 
 /** The default run tests the oldest supported Kubernetes. The long run compiles the version in go.mod. */
-const versions = { prebuilt: "1.33.4", compiled: "1.35.4", helm: "4.2.0" } as const;
+const versions = { prebuilt: "1.33.4", compiled: "1.35.4", helm: "4.1.3" } as const;
 
 const servers = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy"];
 
