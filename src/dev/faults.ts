@@ -5,7 +5,7 @@
  * | --- | --- | --- |
  * | `pause` | acknowledges renewals without applying them | assumes it still holds the lease, as after a process pause |
  * | `cut` | drops every request | sees renewals fail and stops at its deadline, plus any outage tolerance |
- * | `expire` | expires the lease | detects the loss on its next renewal |
+ * | `expire` | expires the lease | detects a takeover on its next renewal |
  * | `lose-answer` | processes the next request and drops the response | must retry |
  * | `delay` | processes each request after a fixed time | sees slow responses |
  * | `withhold` | processes requests only on `resume` | times out, and its requests still arrive |
@@ -16,6 +16,7 @@
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { defaultDelayMs, type DevFault } from "../api/http/dev-faults.ts";
+import { paths, type StateResponse } from "../api/http/leases.ts";
 import { boundToLabel, leaseAnnotations } from "../api/names.ts";
 import { isFields, textOf } from "../core/unknown.ts";
 import type { LeaseTiming, RenewResult } from "../holder/wire.ts";
@@ -75,6 +76,11 @@ const maxAttempts = 25_000;
 
 const maxDelayMs = 3_600_000;
 
+/** The shortest duration that a Lease can have. */
+const minDurationSeconds = 1;
+
+const expiryPollIntervalMs = 20;
+
 /** Marks a request that has completed its time in transit. */
 const deliveredHeader = "fenceline-dev-delivered";
 
@@ -86,8 +92,14 @@ export const addFaults = (
   {
     client,
     clock,
+    bearerToken,
     onAcquire,
-  }: { client: KubeClient; clock: Clock; onAcquire: (resource: LockName) => Promise<void> },
+  }: {
+    client: KubeClient;
+    clock: Clock;
+    bearerToken: string;
+    onAcquire: (resource: LockName) => Promise<void>;
+  },
 ): Faults => {
   const attempts = new Map<string, DevAttempt>();
   const leases = makeLeases(client);
@@ -213,8 +225,21 @@ export const addFaults = (
 
   const nameOf = ({ label, id }: DevAttempt) => label ?? id;
 
-  /** Shortens the Lease. The holder still relies on the duration it was granted. */
-  const expire = async ({ resource }: DevAttempt): Promise<void> => {
+  /** Whether the attempt's shortened lease is still valid, and has been neither renewed nor released. */
+  const isExpiring = async ({ resource, id }: DevAttempt): Promise<boolean> => {
+    const response = await app.inject({
+      url: paths.resource(resource.namespace, resource.name),
+      query: resource.key === undefined ? {} : { key: resource.key },
+      headers: { authorization: `Bearer ${bearerToken}` },
+    });
+    if (response.statusCode !== 200 || response.json<StateResponse>().expired) return false;
+    const { holder, durationSeconds } = (await leases.get(resource))?.view ?? {};
+    return holder !== undefined && attemptOf(holder) === id && durationSeconds === minDurationSeconds;
+  };
+
+  /** Shortens the Lease and waits until it has expired. The holder still relies on the duration it was granted. */
+  const expire = async (attempt: DevAttempt): Promise<void> => {
+    const { resource } = attempt;
     const lease = await leases.get(resource);
     if (lease === undefined) return;
     const { name } = lease.object.metadata;
@@ -222,8 +247,9 @@ export const addFaults = (
     await client.patch(
       leaseKind,
       { namespace: resource.namespace, name },
-      { metadata: unbound, spec: { leaseDurationSeconds: 1 } },
+      { metadata: unbound, spec: { leaseDurationSeconds: minDurationSeconds } },
     );
+    while (await isExpiring(attempt)) await clock.sleep(expiryPollIntervalMs);
   };
 
   const apply = async (fault: DevFault, attempt: DevAttempt, ms: number): Promise<void> => {

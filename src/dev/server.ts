@@ -265,7 +265,12 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
       connect: () => ({ ...api.transport({ name: "controller" }), close: async () => api.stop() }),
       local: {
         extend(app) {
-          injected = addFaults(app, { client, clock, onAcquire: (resource) => resources.admit(resource) });
+          injected = addFaults(app, {
+            client,
+            clock,
+            bearerToken: token,
+            onAcquire: (resource) => resources.admit(resource),
+          });
           // GET is the first request of `exec --task`, and `open` that of `runTask`.
           app.addHook("preHandler", async ({ method, routeOptions: { url }, params, body }) => {
             const route = taskPath(":namespace", ":name");

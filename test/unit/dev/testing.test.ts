@@ -17,6 +17,25 @@ it("rejects a write from a worker paused past its lease", async () => {
   expect(dev.read("shop/orders")).toEqual({ value: "in time", token: worker.token, refused: 1 });
 });
 
+it.each([undefined, "42"])("expire resolves only after a new lease has expired (key %s)", async (key) => {
+  await using dev = await startDev();
+  const worker = await acquire(dev.connect(), "shop/orders", { key });
+  await dev.pause(worker);
+  await dev.expire(worker);
+  const next = await acquire(dev.connect(), "shop/orders", { key, waitMs: 0 });
+  expect(next.token).toBeGreaterThan(worker.token);
+});
+
+it("expire resolves if the holder renews or releases the lease first", async () => {
+  await using dev = await startDev({ leaseSeconds: 3 });
+  const worker = await acquire(dev.connect(), "shop/orders");
+  await dev.expire(worker);
+  const expiring = dev.expire(worker);
+  await dev.advance(0);
+  expect(await worker.release()).toMatchObject({ kind: "released" });
+  await expiring;
+});
+
 it("a disconnected worker stops at its deadline, and a lost release response can be retried", async () => {
   await using dev = await startDev({ leaseSeconds: 3 });
   const [alice, bob] = [dev.connect(), dev.connect()];
