@@ -56,7 +56,7 @@ if (isLongRun)
         /^ {2}error +FL015 .*\n.*\(context deadline exceeded\).*\n +> helm (upgrade .* --set port=10250)$/m.exec(
           stdout,
         ) ?? [];
-      expect(stdout).toContain("In a clone, use charts/fenceline");
+      expect(stdout).toContain("If you installed from a clone, use charts/fenceline");
       await helm(
         lab,
         command.split(" ").map((word) => (word.includes("$RELEASE") ? chart : word)),

@@ -27,8 +27,13 @@ const resultStyles = {
 
 const width = Math.max(...Object.values(resultStyles).map(({ word }) => word.length)) + 2;
 
-const releaseNote =
-  "RELEASE is the URL or directory of a release's files. In a clone, use charts/fenceline or deploy/install.yaml.";
+/** A clone's chart and manifest default to an image that is never pulled, so neither replaces a release's file as is. */
+const explainRelease = (hint: string): string =>
+  `RELEASE is the URL or directory of a release's files. If you installed from a clone, ${
+    hint.includes("$RELEASE/install.yaml")
+      ? "set your image in deploy/install.yaml and apply the result"
+      : "use charts/fenceline, and keep image.repository set to your image"
+  } (see fenceline docs getting-started/installation#the-default-image).`;
 
 /**
  * Renders the checks by group, each followed by its findings and fixes. Lines are not wrapped, so commands can be
@@ -48,7 +53,7 @@ export const reportText = (reports: readonly CheckReport[], paint: Paint): strin
             : [
                 `${indent}${printable(message)}`,
                 `${indent}> ${printable(hint)}`,
-                ...(hint.includes("$RELEASE") ? [`${indent}${releaseNote}`] : []),
+                ...(hint.includes("$RELEASE") ? [`${indent}${explainRelease(hint)}`] : []),
               ],
         ),
       ]);

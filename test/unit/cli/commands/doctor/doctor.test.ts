@@ -1,10 +1,11 @@
 /** Runs `doctor` against an in-memory API server loaded with deploy/install.yaml, then breaks parts of the installation. */
 import { expect, it } from "vitest";
 import type { CheckReport } from "../../../../../src/cli/commands/doctor/checks.ts";
+import { configName } from "../../../../../src/cli/commands/doctor/cluster.ts";
 import { releaseVersion } from "../../../../../src/api/release.ts";
 import { failed } from "../../../../../src/dev/memapi/status.ts";
 import { makeKubeClient } from "../../../../../src/kube/client.ts";
-import { jobKind } from "../../../../../src/kube/kinds.ts";
+import { configMapKind, jobKind } from "../../../../../src/kube/kinds.ts";
 import { systemClock } from "../../../../../src/runtime/clock.ts";
 import { cli } from "../../../../support/cli/in-process.ts";
 import { controller, type Manifest, memoryInstallation } from "../../../../support/cli/installation.ts";
@@ -129,6 +130,28 @@ it.each<[string, () => Promise<void> | void, string, string, string]>([
     }),
   ]);
 });
+
+it.each([
+  [{}, "set your image in deploy/install.yaml and apply the result"],
+  [
+    { "meta.helm.sh/release-name": "fenceline" },
+    "use charts/fenceline, and keep image.repository set to your image",
+  ],
+])(
+  "keeps the image when it restores an installation from a clone with the annotations %j",
+  async (annotations, advice) => {
+    const client = makeKubeClient(installation.api.transport({ name: "admin" }));
+    await client.patch(
+      configMapKind,
+      { namespace: "fenceline-system", name: configName },
+      { metadata: { annotations } },
+    );
+    await remove("MutatingWebhookConfiguration", "inject.fenceline.dev");
+    expect((await doctor()).stdout).toContain(
+      `If you installed from a clone, ${advice} (see fenceline docs getting-started/installation#the-default-image).`,
+    );
+  },
+);
 
 it("exits 0 on a warning and reports ok once the resource accepts it", async () => {
   const spec = { suspend: true };
