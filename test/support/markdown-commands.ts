@@ -25,6 +25,17 @@ export const readShellBlock = (page: string, text: string): string => {
   return matches.join("");
 };
 
+/**
+ * Returns `command`, for a page that shows it inline or in a block whose other commands must not run.
+ *
+ * @throws Error unless the page shows it as a whole code span or line.
+ */
+export const readCommand = (page: string, command: string): string => {
+  const shown = readFileSync(path.join(root, page), "utf8").split(/`|\n| +#/);
+  if (!shown.includes(command)) throw new Error(`${page} does not show the command "${command}"`);
+  return command;
+};
+
 /** Returns the contents of the code blocks of `page` in `language`. */
 export const listBlocks = (page: string, language: string): string[] =>
   [...readFileSync(path.join(root, page), "utf8").matchAll(/^```(\w*)\n([^]*?)^```$/gm)]

@@ -12,7 +12,7 @@ import { sharedNodes } from "../../harness/local-cluster/shared.ts";
 import { shellEnvironment } from "../../harness/local-cluster/shell.ts";
 import { prepareClone } from "../../support/cli/clone.ts";
 import { helm, loadImage, loadPostgresImage, release } from "../../support/e2e/installation.ts";
-import { readShellBlock, runMarkdownCommands } from "../../support/markdown-commands.ts";
+import { readCommand, readShellBlock, runMarkdownCommands } from "../../support/markdown-commands.ts";
 
 const lab = sharedNodes();
 const IMAGE_REPOSITORY = `${registryHost}/readme/fenceline`;
@@ -46,16 +46,16 @@ test("the README's commands reach a rejected write in pods", { timeout: 600_000 
   const run = async (block: string) =>
     (await runMarkdownCommands(fakeDocker + block, { ...shell, ...env, IMAGE_REPOSITORY }, clone)).join("");
   const follow = (text: string) => run(readShellBlock("README.md", text));
-  await Promise.all([follow("npm install -g ."), loadImages(), uninstall()]);
+  const installCli = `\`\`\`sh\n${readCommand("README.md", "npm install -g .")}\n\`\`\``;
+  await Promise.all([run(installCli), loadImages(), uninstall()]);
 
   await follow("helm install");
   expect(readFileSync(path.join(env.HOME, "docker.log"), "utf8")).toBe(
     `build -t ${image} .\npush ${image}\n`,
   );
-  await follow("kind: FencedResource");
   const agents = "-o=jsonpath={.items[*].spec.initContainers[*].image}";
   expect(await lab.kubectl(["get", "pods", "-n", "trial", agents])).toContain(image);
-  expect(await follow("fenceline release")).toContain("stale_fencing_token");
+  expect(await follow("fenceline release")).toContain("ERROR:  stale_fencing_token");
 
   // Events of one reconciliation can appear in any order.
   const [command = "", shown = ""] = readShellBlock("README.md", "kubectl events").split("```text");
