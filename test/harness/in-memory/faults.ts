@@ -26,6 +26,17 @@ export const respondWithStatus =
   async () =>
     failed(reason, `${reason}, as the test wants it`, extras);
 
+/** Runs `remove` before an update, which then returns 409 as on Kubernetes 1.33, where 1.35 returns 404. */
+export const deletedWithConflict =
+  (remove: () => Promise<unknown>): Fault =>
+  async (serve) => {
+    await remove();
+    const response = await serve();
+    return response.status === 404
+      ? failed("Conflict", "Precondition failed: UID in precondition")
+      : response;
+  };
+
 /** `there` delays the request; `back` delays the response. */
 export const delayed =
   (clock: Clock, ms: number, way: "there" | "back" = "there"): Fault =>

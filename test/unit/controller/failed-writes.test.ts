@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { HistoryEntry } from "../../../src/api/crds/history.ts";
 import { fencedResourceKind } from "../../../src/kube/kinds.ts";
-import { responseLost } from "../../harness/in-memory/faults.ts";
+import { deletedWithConflict, responseLost } from "../../harness/in-memory/faults.ts";
 import { behind, FakeBoundary, fakeBoundaries } from "./fake-boundary.ts";
 import { makeWorld, name, namespace } from "./world.ts";
 
@@ -97,4 +97,20 @@ test("counts rejected stale writes once if the response to the status write is l
   world.api.fault(statusWrite, responseLost);
   await world.clock.advance(60_000);
   expect((await world.status())?.transfers?.flatMap(({ refused }) => refused ?? [])).toEqual([3]);
+});
+
+test("does not repeat the status write of a deleted resource that returned a conflict", async () => {
+  const world = await makeWorld();
+  world.start("one");
+  await world.apply();
+  await world.ready();
+  world.api.fault(
+    statusWrite,
+    deletedWithConflict(() => world.remove()),
+  );
+  const since = world.api.seen.length;
+  await world.grant(alice);
+  await world.clock.advance(60_000);
+  const writes = world.api.seen.slice(since).filter(({ resource }) => resource === statusWrite.resource);
+  expect(writes.map(({ code }) => code)).toEqual(["409"]);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import {
+  deletedWithConflict,
   respondWithStatus,
   responseLost,
   notConnected,
@@ -199,6 +200,16 @@ test("returns write failures without emitting events", async () => {
   api.fault(put, respondWithStatus("Conflict"), 10);
   expect(await tasks.send(ref, begun(1n))).toMatchObject({ outcome: "unavailable" });
   await client.remove(fencedTaskKind, ref, {});
+  expect(await tasks.send(ref, begun(1n))).toEqual({ outcome: "absent" });
+  expect(told()).toEqual([]);
+});
+
+test("reports a deleted task as absent if its update returns a conflict", async () => {
+  const { api, client, tasks, told } = await start();
+  api.fault(
+    put,
+    deletedWithConflict(() => client.remove(fencedTaskKind, ref, {})),
+  );
   expect(await tasks.send(ref, begun(1n))).toEqual({ outcome: "absent" });
   expect(told()).toEqual([]);
 });

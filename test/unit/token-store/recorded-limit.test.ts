@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
+import { deletedWithConflict } from "../../harness/in-memory/faults.ts";
 import { type MemoryDatabase, makeMemoryDatabaseStore } from "../../harness/in-memory/sequence-store.ts";
+import { sequenceName } from "../../../src/api/names.ts";
 import { noToken, type Token } from "../../../src/core/token.ts";
 import { makeMemApi } from "../../../src/dev/memapi/memapi.ts";
 import { makeKubeClient } from "../../../src/kube/client.ts";
@@ -27,7 +29,8 @@ const next = async (store: SequenceStore, count = 1n): Promise<bigint> => {
 
 const prepare = async () => {
   const timing = { clock: systemClock, random: systemRandom };
-  const client = makeKubeClient(makeMemApi(timing).transport({ name: "store" }));
+  const api = makeMemApi(timing);
+  const client = makeKubeClient(api.transport({ name: "store" }));
   const database: MemoryDatabase = { rows: new Map(), server: "0" };
   const bare = makeMemoryDatabaseStore(issuer, database);
   const replica = (deps: Partial<RecordedLimitDeps> = {}, store: DatabaseStore = bare) =>
@@ -35,6 +38,7 @@ const prepare = async () => {
   const status = makeStatusStore({ client, issuer, ...timing });
   await bare.open(resource, noToken);
   return {
+    api,
     client,
     database,
     bare,
@@ -184,4 +188,17 @@ test("never leaves both stores open when a restore unseals the database during a
   };
   expect(await move("Status", { Status: interrupted })).toMatchObject({ outcome: "changed" });
   expect(restores).toEqual([]);
+});
+
+test("records the limit in a new FencedSequence if the update of a deleted one returns a conflict", async () => {
+  const { api, client, replica } = await prepare();
+  const ref = { name: sequenceName(resource) };
+  api.fault(
+    { verb: "update" },
+    deletedWithConflict(() => client.remove(fencedSequenceKind, ref, {})),
+  );
+  expect(await next(replica())).toBe(1n);
+  expect(await client.get(fencedSequenceKind, ref)).toMatchObject({
+    object: { status: { database: { limit: String(1n + limitHeadroom) } } },
+  });
 });

@@ -4,7 +4,7 @@ import { makeKubeClient } from "../../../src/kube/client.ts";
 import { fencedSequenceKind } from "../../../src/kube/kinds.ts";
 import { makeFakeClock, makeFakeRandom } from "../../support/clock.ts";
 import { makeMemApi } from "../../../src/dev/memapi/memapi.ts";
-import { notConnected } from "../../harness/in-memory/faults.ts";
+import { deletedWithConflict, notConnected } from "../../harness/in-memory/faults.ts";
 import type { FencedSequence } from "../../../src/api/crds/fenced-sequence.ts";
 import { sequenceName } from "../../../src/api/names.ts";
 import { makeStatusStore, sequenceState } from "../../../src/token-store/status.ts";
@@ -118,4 +118,12 @@ describe("a FencedSequence that belongs to another resource", () => {
   test("is reported as missing if the object does not exist", () => {
     expect(sequenceState(undefined, key)).toEqual({ state: "missing" });
   });
+});
+
+test("reports a deleted sequence as missing if its update returns a conflict", async () => {
+  const { api, client, store } = setup();
+  await store.open(key, noToken);
+  const remove = () => client.remove(fencedSequenceKind, { name: sequenceName(key) }, {});
+  api.fault({ verb: "update" }, deletedWithConflict(remove));
+  expect(await store.reserve(key, 5n, noToken)).toEqual({ outcome: "not_ready", reason: "missing" });
 });
