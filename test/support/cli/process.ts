@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { expect } from "vitest";
@@ -88,14 +88,21 @@ export const exec = (
     launcher,
   );
 
+/** Empty if the process does not exist. A minimal Linux has no `ps`, and macOS has no /proc. */
+const readState = (pid: number): Promise<string> =>
+  readFile(`/proc/${pid}/stat`, "utf8").then(
+    (stat) => stat.slice(stat.lastIndexOf(")") + 2),
+    () => spawnSync("ps", ["-o", "state=", "-p", String(pid)], { encoding: "utf8" }).stdout?.trim() ?? "",
+  );
+
 /**
- * Whether a process exists. In a Linux container without an init process, an orphan stays a zombie, which counts as exited.
+ * Whether a process exists. An orphan is a zombie until the init process reaps it, and a zombie counts as exited.
  * @throws Error if `pid` is not a valid PID.
  */
 export const isAlive = async (pid: number): Promise<boolean> => {
-  const stat = await readFile(`/proc/${pid}/stat`, "utf8").catch(() => "");
+  const state = await readState(pid);
   try {
-    return process.kill(pid, 0) && !/\) [ZX] /.test(stat);
+    return process.kill(pid, 0) && !/^[ZX]/.test(state);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ESRCH") return false;
     throw error;
