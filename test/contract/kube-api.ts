@@ -127,7 +127,9 @@ export const kubeApiContract = (name: string, harness: () => Promise<ApiHarness>
         fencedBody(namespace, "orders", {}, uid),
       );
       // Kubernetes 1.33 checks the UID precondition first, as every version does for a Lease.
-      expect(`${named.status} ${named.reason}`).toBeOneOf(["404 NotFound", "409 Conflict"]);
+      const { gitVersion } = (await send(admin, "GET", "/version")).body;
+      const isOldest = String(gitVersion).startsWith("v1.33.");
+      expect([named.status, named.reason]).toEqual(isOldest ? [409, "Conflict"] : [404, "NotFound"]);
       expect((await send(admin, "GET", fenced(namespace, "orders"))).status).toBe(404);
     });
 

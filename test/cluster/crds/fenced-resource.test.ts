@@ -13,6 +13,9 @@ import {
 } from "./support.ts";
 
 const cluster = sharedCluster();
+/** Kubernetes 1.33 prints the type of a rejected value, and an object in Go syntax. */
+const isOldest = (await cluster.kubectl(["get", "--raw", "/version"])).includes('"v1.33.');
+const objectType = isOldest ? '"object": ' : "";
 let ns: string;
 let name: string;
 let counter = 0;
@@ -83,11 +86,11 @@ const login = { name: "orders-db" };
 const postgresql = { secretRef: login, tables: [table] };
 
 describe("rejected on create", () => {
-  test.each<[string, object, string | RegExp]>([
+  test.each<[string, object, string]>([
     [
       "timings without room for two lost renewals",
       { lease: { durationSeconds: 15, renewIntervalSeconds: 6 } },
-      /spec\.lease\.renewIntervalSeconds: Invalid value: ("object": )?leaves no room for two lost renewals: give at most a third of durationSeconds, or leave it out/,
+      `spec.lease.renewIntervalSeconds: Invalid value: ${objectType}leaves no room for two lost renewals: give at most a third of durationSeconds, or leave it out`,
     ],
     [
       "a duration too short to renew within",
@@ -107,7 +110,7 @@ describe("rejected on create", () => {
     [
       "PostgreSQL without its section",
       { boundary: { type: "PostgreSQL" } },
-      /spec\.boundary\.postgresql: Invalid value: ("object": )?must be set if and only if type is PostgreSQL: set both or neither/,
+      `spec.boundary.postgresql: Invalid value: ${objectType}must be set if and only if type is PostgreSQL: set both or neither`,
     ],
     [
       "a section that does not match the type",
@@ -149,7 +152,7 @@ describe("rejected on create", () => {
     [
       "a duplicate table",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, tables: [table, table] } } },
-      /spec\.boundary\.postgresql\.tables\[1\]: Duplicate value: .*\{"name":"orders", ?"schema":"public"\}/,
+      `spec.boundary.postgresql.tables[1]: Duplicate value: ${isOldest ? 'map[string]interface {}{"name":"orders", "schema":"public"}' : '{"name":"orders","schema":"public"}'}`,
     ],
     [
       "an upstream that is not an HTTP URL",
@@ -172,8 +175,7 @@ describe("rejected on create", () => {
       "should be less than or equal to 1000",
     ],
   ])("%s", async (_, spec, message) => {
-    // The patterns allow for Kubernetes 1.33, which prints the type of a rejected value.
-    expect(await expectRejection(create(spec))).toMatch(message);
+    expect(await expectRejection(create(spec))).toContain(message);
   });
 
   test.each(["-1", "042", "1e3", "+7", " 7", "", "0x10", "seven"])("a floor of %j", async (floor) => {
@@ -193,10 +195,8 @@ describe("rejected on update", () => {
   test("lowering the floor", async () => {
     await create({ tokens: { floor: "100" } });
     for (const floor of ["99", "9", "0"])
-      expect(await expectRejection(patch({ tokens: { floor } }))).toMatch(
-        new RegExp(
-          `spec.tokens.floor: Invalid value: "(${floor}|string)": cannot decrease: set it to 100 or more`,
-        ),
+      expect(await expectRejection(patch({ tokens: { floor } }))).toContain(
+        `spec.tokens.floor: Invalid value: "${isOldest ? "string" : floor}": cannot decrease: set it to 100 or more`,
       );
     await patch({ tokens: { floor: "1000" } });
     expect((await read()).spec.tokens.floor).toBe("1000");
