@@ -53,6 +53,8 @@ export interface AffectedHolder {
 }
 
 interface FaultOptions {
+  /** Makes `expire` wait for the expiry. The test kit does not, because its caller may have mocked the timers. */
+  awaitsExpiry?: boolean;
   /** Selects only the holder of this key. */
   key?: string | undefined;
   /** The duration of `delay`. */
@@ -237,9 +239,8 @@ export const addFaults = (
     return holder !== undefined && attemptOf(holder) === id && durationSeconds === minDurationSeconds;
   };
 
-  /** Shortens the Lease and waits until it has expired. The holder still relies on the duration it was granted. */
-  const expire = async (attempt: DevAttempt): Promise<void> => {
-    const { resource } = attempt;
+  /** Shortens the Lease. The holder still relies on the duration it was granted. */
+  const expire = async ({ resource }: DevAttempt): Promise<void> => {
     const lease = await leases.get(resource);
     if (lease === undefined) return;
     const { name } = lease.object.metadata;
@@ -249,7 +250,6 @@ export const addFaults = (
       { namespace: resource.namespace, name },
       { metadata: unbound, spec: { leaseDurationSeconds: minDurationSeconds } },
     );
-    while (await isExpiring(attempt)) await clock.sleep(expiryPollIntervalMs);
   };
 
   const apply = async (fault: DevFault, attempt: DevAttempt, ms: number): Promise<void> => {
@@ -287,7 +287,7 @@ export const addFaults = (
   return {
     deliverWrite,
     resumeDelayed,
-    async inject(fault, holder, { key, ms = defaultDelayMs } = {}) {
+    async inject(fault, holder, { key, ms = defaultDelayMs, awaitsExpiry = false } = {}) {
       if (!Number.isInteger(ms) || ms < 1 || ms > maxDelayMs)
         throw new TypeError(`cannot apply ${fault}: the delay must be 1 to ${maxDelayMs} whole milliseconds`);
       const candidates =
@@ -305,6 +305,9 @@ export const addFaults = (
         );
       }
       await Promise.all(targets.map((attempt) => apply(fault, attempt, ms)));
+      if (fault === "expire" && awaitsExpiry)
+        for (const attempt of targets)
+          while (await isExpiring(attempt)) await clock.sleep(expiryPollIntervalMs);
       return targets.map((attempt) => ({
         resource: keyOf(attempt.resource),
         key: attempt.resource.key,

@@ -45,7 +45,7 @@ export const addDevRoutes = (
       throw problemError("invalid_request", `post {"holder": …} to one of ${known}`);
     }
     try {
-      return { met: await injected.inject(fault, holder, { key, ms }) };
+      return { met: await injected.inject(fault, holder, { key, ms, awaitsExpiry: true }) };
     } catch (error) {
       throw problemError(error instanceof TypeError ? "invalid_request" : "not_held", messageOf(error));
     }

@@ -49,7 +49,7 @@ export interface TestServer extends AsyncDisposable {
   delay(holder: string | LockRef, ms?: number): Promise<void>;
   /** Holds back the holder's requests and writes. `resume` delivers them late, even if the holder has given up. */
   withhold(holder: string | LockRef): Promise<void>;
-  /** Resolves when the lease has expired. Unless it is paused, the holder can renew it until a takeover. */
+  /** Expires the lease within a second, unless it is renewed. */
   expire(holder: string | LockRef): Promise<void>;
   /** Processes the holder's next request but drops the response. */
   loseAnswer(holder: string | LockRef): Promise<void>;

@@ -19,7 +19,7 @@ export const devFaults = {
   },
   expire: {
     help: "expire the holder's lease now",
-    done: "has an expired lease: the next waiter takes over",
+    done: "has an expired lease, unless it renews it: the next waiter takes over",
   },
   "lose-answer": {
     help: "process the holder's next request but drop the response",

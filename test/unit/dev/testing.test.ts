@@ -1,7 +1,8 @@
 /** Tests the public test kit. */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { acquire } from "../../../src/client/holding.ts";
 import { startDev } from "../../../src/dev/testing.ts";
+import { cli } from "../../support/cli/in-process.ts";
 
 it("rejects a write from a worker paused past its lease", async () => {
   await using dev = await startDev();
@@ -17,23 +18,30 @@ it("rejects a write from a worker paused past its lease", async () => {
   expect(dev.read("shop/orders")).toEqual({ value: "in time", token: worker.token, refused: 1 });
 });
 
-it.each([undefined, "42"])("expire resolves only after a new lease has expired (key %s)", async (key) => {
-  await using dev = await startDev();
-  const worker = await acquire(dev.connect(), "shop/orders", { key });
-  await dev.pause(worker);
-  await dev.expire(worker);
-  const next = await acquire(dev.connect(), "shop/orders", { key, waitMs: 0 });
-  expect(next.token).toBeGreaterThan(worker.token);
+it.each([undefined, "42"])(
+  "the command expire returns after a new lease has expired (key %s)",
+  async (key) => {
+    await using dev = await startDev();
+    const worker = await acquire(dev.connect(), "shop/orders", { key });
+    await dev.pause(worker);
+    expect(await cli(["dev", "expire", "shop/orders"], { env: dev.env })).toMatchObject({ code: 0 });
+    const next = await acquire(dev.connect(), "shop/orders", { key, waitMs: 0 });
+    expect(next.token).toBeGreaterThan(worker.token);
+  },
+);
+
+it("the command expire returns if the holder renews the lease first", async () => {
+  await using dev = await startDev({ leaseSeconds: 3 });
+  await acquire(dev.connect(), "shop/orders");
+  expect(await cli(["dev", "expire", "shop/orders"], { env: dev.env })).toMatchObject({ code: 0 });
 });
 
-it("expire resolves if the holder renews or releases the lease first", async () => {
-  await using dev = await startDev({ leaseSeconds: 3 });
+it("the kit's expire resolves while the timers are mocked", async () => {
+  await using dev = await startDev();
   const worker = await acquire(dev.connect(), "shop/orders");
-  await dev.expire(worker);
-  const expiring = dev.expire(worker);
-  await dev.advance(0);
-  expect(await worker.release()).toMatchObject({ kind: "released" });
-  await expiring;
+  await dev.pause(worker);
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  await expect(dev.expire(worker).finally(() => vi.useRealTimers())).resolves.toBeUndefined();
 });
 
 it("a disconnected worker stops at its deadline, and a lost release response can be retried", async () => {
