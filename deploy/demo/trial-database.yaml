@@ -2,11 +2,11 @@
 # The server is disposable: it has no volume, no TLS and trivial passwords. For a real database, use `fenceline init`.
 apiVersion: v1
 kind: Namespace
-metadata: { name: trial }
+metadata: { name: fenceline-trial }
 ---
 apiVersion: v1
 kind: Pod
-metadata: { name: postgres, namespace: trial, labels: { app: postgres } }
+metadata: { name: postgres, namespace: fenceline-trial, labels: { app: postgres } }
 spec:
   containers:
     - name: postgres
@@ -15,23 +15,23 @@ spec:
 ---
 apiVersion: v1
 kind: Service
-metadata: { name: postgres, namespace: trial }
+metadata: { name: postgres, namespace: fenceline-trial }
 spec:
   selector: { app: postgres }
   ports: [{ port: 5432 }]
 ---
 apiVersion: v1
 kind: Secret
-metadata: { name: database, namespace: trial }
+metadata: { name: database, namespace: fenceline-trial }
 stringData:
-  admin: postgres://postgres:postgres@postgres.trial.svc/postgres?sslmode=disable
-  issuer: postgres://issuer:issuer@postgres.trial.svc/postgres?sslmode=disable
-  worker: postgres://worker:worker@postgres.trial.svc/postgres?sslmode=disable
+  admin: postgres://postgres:postgres@postgres.fenceline-trial.svc/postgres?sslmode=disable
+  issuer: postgres://issuer:issuer@postgres.fenceline-trial.svc/postgres?sslmode=disable
+  worker: postgres://worker:worker@postgres.fenceline-trial.svc/postgres?sslmode=disable
 ---
 # The table's owner is a NOLOGIN role, so workers cannot disable the guard.
 apiVersion: batch/v1
 kind: Job
-metadata: { name: setup, namespace: trial }
+metadata: { name: setup, namespace: fenceline-trial }
 spec:
   template:
     spec:
@@ -57,19 +57,19 @@ spec:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: { name: database, namespace: trial }
+metadata: { name: database, namespace: fenceline-trial }
 rules: [{ apiGroups: [""], resources: [secrets], resourceNames: [database], verbs: [get] }]
 ---
 # The controller needs the URLs to install the guard, and to advance the high-water mark on each grant.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: { name: database, namespace: trial }
+metadata: { name: database, namespace: fenceline-trial }
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: database }
 subjects: [{ kind: ServiceAccount, name: fenceline-controller, namespace: fenceline-system }]
 ---
 # Allows the Job's ServiceAccount to acquire the resources in the namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: { name: workers, namespace: trial }
+metadata: { name: workers, namespace: fenceline-trial }
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: fenceline-worker }
-subjects: [{ kind: ServiceAccount, name: default, namespace: trial }]
+subjects: [{ kind: ServiceAccount, name: default, namespace: fenceline-trial }]

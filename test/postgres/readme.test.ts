@@ -19,5 +19,11 @@ test("the README's commands reach a rejected write on dev", { timeout: 400_000 }
 
   expect(output).toMatch(/\nPostgreSQL rejected the write: stale_fencing_token\n$/);
   expect(output).not.toContain("Traceback");
+  await expect(
+    exec(path.join(clone, ".venv/bin/python"), ["examples/stale_write.py"], {
+      cwd: clone,
+      env: { ...reader, PGHOST: clone, DATABASE_URL: "" },
+    }),
+  ).rejects.toThrow("Start fenceline dev --postgres");
   expect(await runGit(clone, "status", "--porcelain")).toBe("");
 });

@@ -35,8 +35,8 @@ const readEvents = (text: string) =>
 
 // Later files install the chart with its default values.
 afterAll(async () => {
-  await lab.kubectl(["delete", "namespace", "trial", "--ignore-not-found", "--wait=false"]);
-  await lab.kubectl(["delete", "pods", "--all", "-n", "trial", "--now", "--wait=false"]);
+  await lab.kubectl(["delete", "namespace", "fenceline-trial", "--ignore-not-found", "--wait=false"]);
+  await lab.kubectl(["delete", "pods", "--all", "-n", "fenceline-trial", "--now", "--wait=false"]);
   await uninstall();
 });
 
@@ -54,7 +54,7 @@ test("the README's commands reach a rejected write in pods", { timeout: 600_000 
     `build -t ${image} .\npush ${image}\n`,
   );
   const agents = "-o=jsonpath={.items[*].spec.initContainers[*].image}";
-  expect(await lab.kubectl(["get", "pods", "-n", "trial", agents])).toContain(image);
+  expect(await lab.kubectl(["get", "pods", "-n", "fenceline-trial", agents])).toContain(image);
   expect(await follow("fenceline release")).toContain("ERROR:  stale_fencing_token");
 
   // Events of one reconciliation can appear in any order.

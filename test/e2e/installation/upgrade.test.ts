@@ -198,7 +198,7 @@ test.each(releasedCommits)(
         ...tasks.map((shop) => expectUndisturbed(shop, `${shop.name}-1`)),
       ]);
 
-    await shell.run(guide, "charts/fenceline", { IMAGE_REPOSITORY: repository });
+    await shell.run(guide, "charts/fenceline", { IMAGE_REPOSITORY: repository, IMAGE_TAG: releaseVersion });
     await expectControllers(currentImage);
     await expectAllUndisturbed();
     expect(await readSchemaVersion(db)).toBe(releasedSchema);
