@@ -9,7 +9,7 @@ const help = `npm run demo -- [--kind [--keep] | --cluster [--setup]]
 
   --kind     run in pods on a new kind cluster (needs docker, kind, kubectl and helm)
   --keep     with --kind: keep the cluster afterwards
-  --cluster  run in pods on a Kubernetes built from source (needs Linux, root and Go)
+  --cluster  run in pods on a local Kubernetes (needs Linux, root, Go and micromamba)
   --setup    with --cluster, as root: install missing Debian packages`;
 
 const main = async (): Promise<number> => {

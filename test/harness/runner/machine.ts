@@ -19,6 +19,6 @@ export const installPrerequisites = async (purposes: readonly Purpose[]): Promis
   // One at a time, because apt-get installs nothing if this distribution lacks one of the names.
   for (const name of names) {
     console.log(`installing ${name}`);
-    aptGet("install", "-y", "--no-install-recommends", name);
+    aptGet("install", "-y", "--no-install-recommends", "--no-remove", name);
   }
 };

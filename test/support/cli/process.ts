@@ -97,12 +97,14 @@ const readState = (pid: number): Promise<string> =>
 
 /**
  * Whether a process exists. An orphan is a zombie until the init process reaps it, and a zombie counts as exited.
- * @throws Error if `pid` is not a valid PID.
+ * @throws Error if `pid` is not a valid PID, or if neither /proc nor `ps` shows the state of its process.
  */
 export const isAlive = async (pid: number): Promise<boolean> => {
   const state = await readState(pid);
   try {
-    return process.kill(pid, 0) && !/^[ZX]/.test(state);
+    process.kill(pid, 0);
+    if (state === "") throw new Error(`cannot read the state of process ${pid}: install ps, or mount /proc`);
+    return !/^[ZX]/.test(state);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ESRCH") return false;
     throw error;
