@@ -25,7 +25,9 @@ with ConnectionPool(os.environ["DATABASE_URL"]) as pool:
     try:
         with lock("shop/orders") as old:
             stall()
-            with lock("shop/orders"), transaction(old, pool) as cursor:  # A successor holds the lock.
+            with lock("shop/orders") as new, transaction(new, pool) as cursor:
+                cursor.execute("insert into orders values ('successor')")
+            with transaction(old, pool) as cursor:
                 cursor.execute("insert into orders values ('stale')")
     except LockLost as error:
         print("PostgreSQL rejected the write:", error.__cause__.diag.message_primary)
