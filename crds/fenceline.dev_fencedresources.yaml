@@ -106,7 +106,7 @@ spec:
                 - rule: "!has(self.keys) || !has(self.boundary.postgresql) || self.boundary.postgresql.mode == 'Hold'"
                   message: "requires boundary.postgresql.mode Hold: use a checkpoint to apply work once"
                   fieldPath: .keys
-                - rule: "!has(self.boundary.postgresql) || self.boundary.postgresql.tables.all(t, has(t.keyColumn) == has(self.keys))"
+                - rule: "!has(self.boundary.postgresql) || !has(self.boundary.postgresql.tables) || self.boundary.postgresql.tables.all(t, has(t.keyColumn) == has(self.keys))"
                   message: keyColumn must be set on every table if spec.keys is set, and on none otherwise
                   fieldPath: .boundary.postgresql.tables
               type: object
@@ -262,6 +262,17 @@ spec:
                           enum:
                             - Hold
                             - Once
+                        transactionRoles:
+                          description: "Existing database roles whose transactions are fenced by fenceline.enter, whatever tables they write: 1 to 64. While this is set, tables are optional and the guarantee is at most Transactional. Requires advance OnGrant."
+                          x-kubernetes-list-type: set
+                          minItems: 1
+                          maxItems: 64
+                          type: array
+                          items:
+                            type: string
+                            minLength: 1
+                            maxLength: 63
+                            pattern: ^\P{Cc}+$
                         connectionTokens:
                           description: "true: also accept the token that a connection carries in its startup options, so programs need no changes. Requires mode Hold and advance OnGrant."
                           type: boolean
@@ -283,6 +294,11 @@ spec:
                             - Audit
                             - Enforce
                         tables:
+                          description: "Tables that reject writes with a stale or missing token: 1 to 256. Required unless transactionRoles is set."
+                          x-kubernetes-list-type: map
+                          x-kubernetes-list-map-keys:
+                            - schema
+                            - name
                           minItems: 1
                           maxItems: 256
                           type: array
@@ -311,19 +327,19 @@ spec:
                             required:
                               - name
                             x-kubernetes-preserve-unknown-fields: true
-                          description: "Tables that reject writes with a stale token: 1 to 256."
-                          x-kubernetes-list-type: map
-                          x-kubernetes-list-map-keys:
-                            - schema
-                            - name
                       required:
                         - secretRef
-                        - tables
                       description: A PostgreSQL database. Required with type PostgreSQL, and not allowed otherwise.
                       x-kubernetes-validations:
                         - rule: self.manage == has(self.adminSecretRef)
                           message: "must be set if and only if manage is true: set both or neither"
                           fieldPath: .adminSecretRef
+                        - rule: has(self.tables) || has(self.transactionRoles)
+                          message: "is required: list the tables to guard, or set transactionRoles to fence only the transactions that present a token"
+                          fieldPath: .tables
+                        - rule: has(self.tables) || !(has(self.roles) || has(self.enforcement) || has(self.connectionTokens) && self.connectionTokens)
+                          message: "is required with roles, enforcement or connectionTokens: list the tables, or remove those fields"
+                          fieldPath: .tables
                       x-kubernetes-preserve-unknown-fields: true
                     gateway:
                       type: object
@@ -526,6 +542,9 @@ spec:
                     - rule: "!has(self.postgresql) || !has(self.postgresql.connectionTokens) || !self.postgresql.connectionTokens || (self.postgresql.mode == 'Hold' && self.advance == 'OnGrant')"
                       message: "requires mode Hold and advance OnGrant: change those fields, or remove this one"
                       fieldPath: .postgresql.connectionTokens
+                    - rule: "!has(self.postgresql) || !has(self.postgresql.transactionRoles) || self.advance == 'OnGrant'"
+                      message: "requires advance OnGrant: change that field, or remove this one"
+                      fieldPath: .postgresql.transactionRoles
                     - rule: self.type != 'Kubernetes' || self.advance == 'OnGrant'
                       message: must be OnGrant with type Kubernetes, because a write cannot raise the high-water mark
                       fieldPath: .advance
@@ -561,10 +580,11 @@ spec:
                   format: int64
                   type: integer
                 guarantee:
-                  description: "The guarantee in effect: Fenced (stale tokens are rejected, as verified by a probe), Idempotent (one effect per key) or Advisory (overlap is reduced, not prevented)."
+                  description: "The guarantee in effect: Fenced (stale tokens are rejected, as verified by a probe), Transactional (transactions that present a stale token are rejected, writes without a token are not), Idempotent (one effect per key) or Advisory (overlap is reduced, not prevented)."
                   type: string
                   enum:
                     - Fenced
+                    - Transactional
                     - Idempotent
                     - Advisory
                 issuer:

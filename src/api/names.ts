@@ -123,6 +123,7 @@ export const sequenceName = (resource: `${string}/${string}`): string => hash(re
 /** A short user-facing explanation of each guarantee. */
 export const guaranteeMeaning: Readonly<Record<Guarantee, string>> = {
   Fenced: "stale writes are rejected at the boundary",
+  Transactional: "transactions with a stale token are rejected, writes without a token are not",
   Idempotent: "each effect happens once per key",
   Advisory: "reduces overlap, does not exclude it",
 };

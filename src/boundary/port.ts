@@ -55,22 +55,26 @@ export interface RoleScope {
   exempt: string[];
 }
 
+/** The guarantees below `Fenced` that a probe can prove. */
+export type WeakerGuarantee = "Transactional" | "Idempotent";
+
 /**
  * The result of probing the guard.
  *
  * - `proven`: it rejected a stale token and a missing token, and has no known bypass.
  * - `open`: `message` describes a bypass and how to close it. The spec requests an `intended` one, so it is not repaired.
  *   `consequence` is set if the fault is not that a stale write may get through.
- *   `cause` is the bypass alone, for events, if the remedy is long.
+ *   `cause` is the bypass alone, for events, if the remedy is long. `guarantee` is set if one survives the bypass.
  */
 export type Verification =
-  | { outcome: "proven" /** Set if weaker than `Fenced`. */; guarantee?: "Idempotent"; scope?: RoleScope }
+  | { outcome: "proven" /** Set if weaker than `Fenced`. */; guarantee?: WeakerGuarantee; scope?: RoleScope }
   | {
       outcome: "open";
       message: string;
       cause?: string;
       consequence?: string;
       intended?: true;
+      guarantee?: WeakerGuarantee;
       scope?: RoleScope;
     }
   | { outcome: "unknown"; message: string };

@@ -1,7 +1,7 @@
 import type { Token } from "./token.ts";
 
 /** The guarantee levels that a resource's boundary can provide. */
-export const guarantees = ["Fenced", "Idempotent", "Advisory"] as const;
+export const guarantees = ["Fenced", "Transactional", "Idempotent", "Advisory"] as const;
 export type Guarantee = (typeof guarantees)[number];
 
 /** The FencedResource fields that the protocol uses. The status affects only the wait after an unclean loss. */

@@ -73,6 +73,37 @@ const boundaryRules: DevRule<FencedResource>[] = [
       (boundary.postgresql?.manage === true) === (boundary.postgresql?.adminSecretRef !== undefined),
   },
   {
+    field: "spec.boundary.postgresql.transactionRoles",
+    message: "requires advance OnGrant: change that field, or remove this one",
+    isFatal: true,
+    holds: ({ spec: { boundary } }) =>
+      boundary.postgresql?.transactionRoles === undefined || boundary.advance === "OnGrant",
+  },
+  {
+    field: "spec.boundary.postgresql.tables",
+    message:
+      "is required: list the tables to guard, or set transactionRoles to fence only the transactions that present a token",
+    isFatal: true,
+    holds: ({
+      spec: {
+        boundary: { postgresql },
+      },
+    }) => postgresql === undefined || (postgresql.tables ?? postgresql.transactionRoles) !== undefined,
+  },
+  {
+    field: "spec.boundary.postgresql.tables",
+    message:
+      "is required with roles, enforcement or connectionTokens: list the tables, or remove those fields",
+    isFatal: true,
+    holds: ({
+      spec: {
+        boundary: { postgresql },
+      },
+    }) =>
+      postgresql?.tables !== undefined ||
+      !(postgresql?.roles ?? postgresql?.enforcement ?? postgresql?.connectionTokens),
+  },
+  {
     field: "spec.boundary.kubernetes.objects",
     message: "Jobs, Leases and Fenceline's own kinds cannot be guarded: remove this entry",
     holds: ({ spec: { boundary } }) =>
@@ -83,8 +114,12 @@ const boundaryRules: DevRule<FencedResource>[] = [
       ),
   },
   uniqueList("spec.boundary.postgresql.roles", ({ boundary }) => boundary.postgresql?.roles),
+  uniqueList(
+    "spec.boundary.postgresql.transactionRoles",
+    ({ boundary }) => boundary.postgresql?.transactionRoles,
+  ),
   uniqueList("spec.boundary.postgresql.tables", ({ boundary }) =>
-    boundary.postgresql?.tables.map(({ schema, name }) => [schema, name]),
+    boundary.postgresql?.tables?.map(({ schema, name }) => [schema, name]),
   ),
   uniqueList("spec.boundary.gateway.rejectedStatuses", ({ boundary }) => boundary.gateway?.rejectedStatuses),
   uniqueList(
@@ -125,7 +160,7 @@ const keysRules: DevRule<FencedResource>[] = [
     message: "keyColumn must be set on every table if spec.keys is set, and on none otherwise",
     isFatal: true,
     holds: ({ spec: { keys, boundary } }) =>
-      !boundary.postgresql?.tables.some(
+      !boundary.postgresql?.tables?.some(
         ({ keyColumn }) => (keyColumn === undefined) !== (keys === undefined),
       ),
   },

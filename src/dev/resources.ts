@@ -220,7 +220,7 @@ export const makeDevResources = (
     const first = provisional.get(keyOf(metadata));
     if (first === undefined) return;
     const { tables } = (await buildUndeclaredSpec(deps, first)).boundary.postgresql;
-    if (tables[0]?.name === spec.boundary.postgresql?.tables[0]?.name) return;
+    if (tables[0]?.name === spec.boundary.postgresql?.tables?.[0]?.name) return;
     const patch = { spec: { boundary: { postgresql: { tables } } } };
     check(await client.patch(fencedResourceKind, first, patch), `FencedResource ${keyOf(first)}`);
   };

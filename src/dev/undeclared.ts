@@ -51,7 +51,15 @@ const chooseGuard = async (settings: UndeclaredSettings, resource: LockName): Pr
   if (existing !== undefined && existing.tables.length > 0) return existing;
   const name = await chooseTable(settings, resource);
   const tables = [{ schema: "public", name, keyColumn: resource.key === undefined ? null : keyColumn }];
-  return { mode: "Hold", advance: "OnGrant", connectionTokens, roles: [], enforcement: "Enforce", tables };
+  return {
+    mode: "Hold",
+    advance: "OnGrant",
+    connectionTokens,
+    roles: [],
+    enforcement: "Enforce",
+    transactionRoles: [],
+    tables,
+  };
 };
 
 /** @throws ProblemError if the database is unreachable. */

@@ -158,4 +158,17 @@ export const migrations: readonly Migration[] = [
     ],
     applied: hasColumn("takeover", "id"),
   },
+  {
+    version: 8,
+    name: "fenced transactions",
+    breaking: false,
+    statements: [
+      statement(8, "transaction_role", "check_access", "grant_transaction_roles", "configure_transactions"),
+      statement(8, "may_manage", "audits_tokens", "refuse", "judge_key_slowly"),
+      statement(8, "warn_if_exempt", "record_token", "enter", "enter_key", "enter_key_slowly"),
+      statement(8, "read_checkpoint", "effect", "effects", "effect_write", "same_request"),
+      statement(8, "probe_enter", "transaction_privileges"),
+    ],
+    applied: hasColumn("transaction_role", "role"),
+  },
 ];

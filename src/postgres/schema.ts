@@ -6,10 +6,10 @@ import type { Database, Session } from "./database.ts";
 import { DatabaseError, databaseError } from "./errors.ts";
 import { type BlockingLock, defaultLockTimeoutMs, tableLock, withLocks } from "./locks.ts";
 import { type Migration, migrations } from "./migrations.ts";
-import { createDdlGuard, dropDdlGuard, requestDdlGuard } from "./schema/ddl-guard.ts";
+import { createDdlGuard, dropDdlGuard, requestDdlGuard, skipDdlGuard } from "./schema/ddl-guard.ts";
 import { changedFunction, changedFunctions, restoreFunctionSql, versionComment } from "./schema/functions.ts";
 import { administratorNeeded, roleNames } from "./schema/roles.ts";
-import { tablePrivileges } from "./schema/table-privileges.ts";
+import { tablePrivileges, transactionPrivileges } from "./schema/table-privileges.ts";
 import { advisoryGateClass } from "./schema/fragments.ts";
 import { sql } from "./sql.ts";
 import { sqlFile } from "./sql-file.ts";
@@ -223,13 +223,13 @@ const applyMigrations = async (
  * Installs, upgrades or repairs the guard atomically. Concurrent calls are serialized, and a failed self-test rolls
  * everything back. Requires a superuser, or a role with CREATE on the database that has the guard's roles or can create
  * them. Returns the applied versions. A role other than a superuser adds the DDL guard to an existing schema only with
- * `ddlGuard`.
+ * `ddlGuard: true`. With `"skip"`, no role adds it while the database has no guarded table.
  */
 export const migrate = (
   database: Database,
   known: readonly Migration[] = migrations,
   timeoutMs = defaultLockTimeoutMs,
-  { ddlGuard = false } = {},
+  { ddlGuard = false }: { ddlGuard?: boolean | "skip" } = {},
 ): Promise<number[]> =>
   database.session(
     async (session) => {
@@ -241,9 +241,10 @@ export const migrate = (
         await session(createMigrationTable);
         const versions = await applyMigrations(session, database.where, known, take);
         await session("reset role");
-        if (ddlGuard) await session(requestDdlGuard);
+        if (ddlGuard) await session(ddlGuard === "skip" ? skipDdlGuard : requestDdlGuard);
         await session(createDdlGuard(known.length));
         await session(allowBackup);
+        await session(transactionPrivileges);
         return versions;
       });
       await session("commit");

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { gatewaySpec } from "./boundaries/gateway.ts";
 import { kubernetesAdvanceRule, kubernetesSpec } from "./boundaries/kubernetes.ts";
-import { connectionTokensRule, postgresqlSpec } from "./boundaries/postgresql.ts";
+import { connectionTokensRule, postgresqlSpec, transactionRolesRule } from "./boundaries/postgresql.ts";
 import { s3AdvanceRule, s3Spec } from "./boundaries/s3.ts";
 import { rules } from "./schema-helpers.ts";
 
@@ -46,6 +46,7 @@ export const boundarySpec = z
         fieldPath: `.${type.toLowerCase()}`,
       })),
       connectionTokensRule,
+      transactionRolesRule,
       kubernetesAdvanceRule,
       s3AdvanceRule,
     ),

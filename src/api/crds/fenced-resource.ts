@@ -205,7 +205,7 @@ const status = z
       .enum(guarantees)
       .optional()
       .describe(
-        "The guarantee in effect: Fenced (stale tokens are rejected, as verified by a probe), Idempotent (one effect per key) or Advisory (overlap is reduced, not prevented).",
+        "The guarantee in effect: Fenced (stale tokens are rejected, as verified by a probe), Transactional (transactions that present a stale token are rejected, writes without a token are not), Idempotent (one effect per key) or Advisory (overlap is reduced, not prevented).",
       ),
     issuer: z
       .string()

@@ -47,7 +47,7 @@ export const keysRules: Rule[] = [
     fieldPath: ".keys",
   },
   {
-    rule: "!has(self.boundary.postgresql) || self.boundary.postgresql.tables.all(t, has(t.keyColumn) == has(self.keys))",
+    rule: "!has(self.boundary.postgresql) || !has(self.boundary.postgresql.tables) || self.boundary.postgresql.tables.all(t, has(t.keyColumn) == has(self.keys))",
     message: "keyColumn must be set on every table if spec.keys is set, and on none otherwise",
     fieldPath: ".boundary.postgresql.tables",
   },

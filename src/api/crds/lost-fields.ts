@@ -28,6 +28,7 @@ export const prunableFields: Readonly<Record<"FencedResource" | "FencedTask", re
     { path: outageToleranceField },
     { path: "spec.boundary.postgresql.connectionTokens" },
     { path: "spec.boundary.postgresql.roles", needsMembers: true },
+    { path: "spec.boundary.postgresql.transactionRoles", needsMembers: true },
     { path: "spec.boundary.postgresql.enforcement" },
     { path: "spec.boundary.postgresql.tables.*.keyColumn" },
     { path: "spec.boundary.gateway.profile" },

@@ -13,7 +13,7 @@ export const postgresDefinition: BoundaryDefinition = {
   installHint: "run fenceline guard install, or set manage: true and adminSecretRef",
   installCommand(resource, { advance, postgresql }) {
     if (postgresql === undefined || postgresql.manage) return undefined;
-    const tables = postgresql.tables.map(
+    const tables = (postgresql.tables ?? []).map(
       (table) => `--table ${shellWord(tableText(table))}${keyColumnFlag(table)}`,
     );
     return `fenceline guard install --resource ${resource} ${[...tables, ...policyFlags(postgresql)].join(" ")} --mode ${postgresql.mode} --advance ${advance}`;

@@ -140,9 +140,9 @@ export const makePostgresDriver = (deps: DriverDeps): RunningDriver => {
       return { kind: "unready", reason: "SecretInvalid", message };
     }
     const { database, user, waiting } = opened.connection;
-    const { adminSecretRef: admin, mode, connectionTokens, roles, enforcement } = spec;
-    const tables = spec.tables.map((table) => ({ ...table, keyColumn: table.keyColumn ?? null }));
-    const wanted = { mode, advance, tables, connectionTokens, roles, enforcement };
+    const { adminSecretRef: admin, mode, connectionTokens, roles, enforcement, transactionRoles } = spec;
+    const tables = (spec.tables ?? []).map((table) => ({ ...table, keyColumn: table.keyColumn ?? null }));
+    const wanted = { mode, advance, tables, connectionTokens, roles, enforcement, transactionRoles };
     const blockers = known?.blockers ?? { report: undefined, evictions: [] };
     const built = withServers(database, database.where, (runner) =>
       makePostgresBoundary({

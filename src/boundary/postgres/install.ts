@@ -33,7 +33,7 @@ import { setting } from "../../postgres/statements/mark.ts";
 import type { Statement } from "../../postgres/sql.ts";
 import type { GuardPolicy, GuardPolicyChange } from "../../postgres/statements/policy.ts";
 import type { InstallResult } from "../port.ts";
-import { applyPolicy, completePolicy } from "./policy.ts";
+import { applyPolicy, applyTransactionRoles, declaredPolicy } from "./policy.ts";
 
 /** The desired guard configuration. */
 export interface DesiredGuard extends GuardPolicyChange {
@@ -135,11 +135,16 @@ const checkTriggerNames = async (
 
 /** Applies the settings that differ. Returns the resulting ones. */
 const applySettings = async (transaction: GuardTransaction, resource: string, change: GuardChange) => {
-  const [row] = await transaction.run(setting(resource));
+  const read = async () => (await transaction.run(setting(resource)))[0];
+  let row = await read();
+  if (row === undefined && change.transactionRoles !== undefined) {
+    await applyTransactionRoles(transaction, resource, change.transactionRoles);
+    row = await read();
+  }
   if (row === undefined)
     throw new DatabaseError(
       "rejected",
-      `${transaction.where}: nothing is guarded for ${resource}: add --table`,
+      `${transaction.where}: nothing is guarded for ${resource}: add --table or --transaction-role`,
     );
   const stored = storedSettings.parse(row);
   const { mode = stored.mode, advance = stored.advance } = change;
@@ -224,11 +229,11 @@ export const installGuard = async (
 ): Promise<InstallResult> => {
   let operation = " (while installing the schema fenceline)";
   try {
-    await migrate(database);
+    await migrate(database, undefined, undefined, { ddlGuard: wanted.tables.length === 0 && "skip" });
     operation = "";
     await checkTables(database, wanted.tables);
-    operation = " (while guarding the tables)";
-    await guardTables(database, resource, { ...wanted, ...completePolicy(wanted) }, { signal });
+    operation = ` (while ${wanted.tables.length === 0 ? "configuring the transaction roles" : "guarding the tables"})`;
+    await guardTables(database, resource, { ...wanted, ...declaredPolicy(wanted) }, { signal });
     operation = ` (while granting fenceline_issuer to ${issuer})`;
     const [found] = await database.run(isIssuer(issuer), { signal });
     if (found?.issuer !== true) await database.run(grantIssuer(issuer), { signal });

@@ -5,27 +5,31 @@ import { DatabaseError } from "../../postgres/errors.ts";
 import { type Bypass, findBypasses } from "../../postgres/statements/bypasses.ts";
 import { probe, type Probed, type GuardedTable } from "../../postgres/statements/guard.ts";
 import { mark, setting } from "../../postgres/statements/mark.ts";
+import type { GuardPolicyChange } from "../../postgres/statements/policy.ts";
 import { sql } from "../../postgres/sql.ts";
 import type { DesiredGuard } from "./install.ts";
 import { findKeyColumnBypasses } from "./key-columns.ts";
-import { inspectPolicy, policyFlags, type PolicyState } from "./policy.ts";
+import { completePolicy, declaredPolicy, inspectPolicy, policyFlags, type PolicyState } from "./policy.ts";
+import { canBypassEnter, isEnterProbe, probeTransactions, selectBypasses } from "./transactions.ts";
 import type { Verification } from "../port.ts";
 
 /** Lock timeout for a probe that is queued behind an advance. */
 const lockMs = 1_000;
 
-/** The suggested fix for a table that failed the probe. */
+/** The suggested fix for a table or function that failed the probe. */
 export const suggestRepair = (
   { relation, missing, stale, current }: Probed,
   resource: string,
   bypasses: readonly Bypass[],
 ): string =>
-  current === "42P10"
-    ? "-- its key column is missing or has an unsupported type: run fenceline guard install with --key-column"
-    : [missing, stale, current].includes("42501")
-      ? (bypasses.find(({ kind, door }) => kind === "probe" && door.endsWith(` ${relation}`))?.closeWith ??
-        "-- upgrade the schema with fenceline guard install, or grant fenceline_prober the privileges that a write to this table needs")
-      : sql`select fenceline.guard(${relation}, ${resource})`;
+  isEnterProbe({ relation })
+    ? `-- run fenceline guard install --resource ${resource} with --transaction-role, as the release that installed the schema`
+    : current === "42P10"
+      ? "-- its key column is missing or has an unsupported type: run fenceline guard install with --key-column"
+      : [missing, stale, current].includes("42501")
+        ? (bypasses.find(({ kind, door }) => kind === "probe" && door.endsWith(` ${relation}`))?.closeWith ??
+          "-- upgrade the schema with fenceline guard install, or grant fenceline_prober the privileges that a write to this table needs")
+        : sql`select fenceline.guard(${relation}, ${resource})`;
 
 /** A guard's configuration and bypasses. */
 interface GuardState extends PolicyState {
@@ -36,7 +40,7 @@ interface GuardState extends PolicyState {
 }
 
 export interface Examination extends GuardState {
-  /** The SQLSTATEs that each guarded table returned. Empty if the installed schema was modified. */
+  /** The SQLSTATEs that each guarded table returned, after those of `enter` with fenced transactions. Empty if the installed schema was modified. */
   probed: readonly (Probed & { proven: boolean })[];
 }
 
@@ -73,10 +77,8 @@ const proves = (probed: Probed, granted: string, closed: boolean): boolean => {
   );
 };
 
-interface TableProbeResults {
-  closed: boolean;
-  probed: Examination["probed"];
-}
+const isClosed = async (database: Pick<Database, "run">, resource: string, signal?: AbortSignal) =>
+  ((await database.run(mark(resource), { signal }))[0]?.closing ?? null) !== null;
 
 /** Probes every guarded table in a transaction that is rolled back. */
 const probeTables = async (
@@ -84,12 +86,14 @@ const probeTables = async (
   resource: string,
   granted: string,
   signal?: AbortSignal,
-): Promise<TableProbeResults> => {
-  const [row] = await database.run(mark(resource), { signal });
-  const closed = (row?.closing ?? null) !== null;
+): Promise<{ closed: boolean; probed: Examination["probed"] }> => {
+  const closed = await isClosed(database, resource, signal);
   const responses = await database.run(probe(resource), { lockMs, signal });
   return { closed, probed: responses.map((one) => ({ ...one, proven: proves(one, granted, closed) })) };
 };
+
+const hasTransactionRoles = (policy: GuardPolicyChange | undefined): boolean =>
+  (policy?.transactionRoles ?? []).length > 0;
 
 const closedWarning = (resource: string, issuer: string | null): Bypass => ({
   kind: "closed",
@@ -102,7 +106,7 @@ const closedWarning = (resource: string, issuer: string | null): Bypass => ({
 });
 
 /**
- * Finds bypasses and probes the tables. Returns undefined for an unknown resource.
+ * Finds bypasses, and probes the tables and fenced transactions. Returns undefined for an unknown resource.
  * @throws DatabaseError
  */
 export const examine = async (
@@ -114,7 +118,15 @@ export const examine = async (
   if (seen === undefined || isDamaged(seen.bypasses)) return seen && { ...seen, probed: [] };
   const { closed, probed } = await probeTables(database, resource, seen.granted);
   const bypasses = closed ? [...seen.bypasses, closedWarning(resource, seen.issuer)] : seen.bypasses;
-  return { ...seen, bypasses, probed };
+  if (!hasTransactionRoles(seen.policy)) return { ...seen, bypasses, probed };
+  const hasTables = tables.length + probed.length > 0;
+  const { scope, ...state } = seen;
+  return {
+    ...state,
+    ...(hasTables && scope !== undefined && { scope }),
+    bypasses: selectBypasses(bypasses, hasTables),
+    probed: [...(await probeTransactions(database, resource, { lockMs })), ...probed],
+  };
 };
 
 const open = (what: string, closeWith: string, others = 0): Extract<Verification, { outcome: "open" }> => ({
@@ -123,20 +135,21 @@ const open = (what: string, closeWith: string, others = 0): Extract<Verification
   message: `${what}: ${closeWith.replace(/^-- /, "")}${others > 0 ? ` (and ${others} more: see fenceline guard verify)` : ""}`,
 });
 
-const evaluateGuard = async (
-  database: Pick<Database, "run">,
-  resource: string,
-  wanted: DesiredGuard,
-  seen: GuardState,
-  signal?: AbortSignal,
-): Promise<Verification> => {
-  const { bypasses, mode, advance, granted } = seen;
+const reopening: Verification = {
+  outcome: "unknown",
+  message: "the boundary is closed and about to be reopened",
+};
+
+/** Compares the settings with the spec, and reports the first open bypass. */
+const findFault = (resource: string, wanted: DesiredGuard, seen: GuardState): Verification | undefined => {
+  const { bypasses, mode, advance, policy } = seen;
   if (mode !== wanted.mode || advance !== wanted.advance)
     return open(
       `the guard is configured as ${mode}, ${advance}`,
       `select fenceline.configure('${resource}', '${wanted.mode}', '${wanted.advance}')`,
     );
-  const flags = seen.policy === undefined ? [] : policyFlags(wanted, seen.policy);
+  const flags =
+    policy === undefined ? [] : policyFlags(completePolicy(declaredPolicy(wanted), policy), policy);
   if (flags.length > 0)
     return open(
       "the guard's settings differ from the spec",
@@ -150,15 +163,59 @@ const evaluateGuard = async (
       ...(first.kind === "audit" && { intended: true }),
     };
   }
-  // Probe last, so that bypasses are reported even while a table is locked.
-  const { closed, probed } = await probeTables(database, resource, granted, signal);
-  if (closed) return { outcome: "unknown", message: "the boundary is closed and about to be reopened" };
+  return undefined;
+};
+
+const evaluateProbe = (
+  resource: string,
+  probed: Examination["probed"],
+  bypasses: readonly Bypass[],
+): Verification => {
   const weak = probed.find(({ proven }) => !proven);
   if (weak === undefined) return { outcome: "proven" };
   return open(
     `${weak.relation} failed the probe with SQLSTATEs ${weak.missing}, ${weak.stale} and ${weak.current}`,
     suggestRepair(weak, resource, bypasses),
   );
+};
+
+const evaluateTables = async (
+  database: Pick<Database, "run">,
+  resource: string,
+  wanted: DesiredGuard,
+  seen: GuardState,
+  signal?: AbortSignal,
+): Promise<Verification> => {
+  const fault = findFault(resource, wanted, seen);
+  if (fault !== undefined) return fault;
+  // Probe last, so that bypasses are reported even while a table is locked.
+  const { closed, probed } = await probeTables(database, resource, seen.granted, signal);
+  return closed ? reopening : evaluateProbe(resource, probed, seen.bypasses);
+};
+
+/** `Transactional` depends only on `enter`, so it survives a fault of the tables and a difference in their settings. */
+const evaluateTransactions = async (
+  database: Pick<Database, "run">,
+  resource: string,
+  wanted: DesiredGuard,
+  all: GuardState,
+  signal?: AbortSignal,
+): Promise<Verification> => {
+  const hasTables = wanted.tables.length > 0;
+  const seen = { ...all, bypasses: selectBypasses(all.bypasses, hasTables) };
+  const probed = canBypassEnter(seen.advance, seen.bypasses)
+    ? []
+    : await probeTransactions(database, resource, { lockMs, signal });
+  const fault = findFault(resource, wanted, seen);
+  if (probed.length === 0)
+    return fault ?? open("fenced transactions are not installed", "run fenceline guard install");
+  if (await isClosed(database, resource, signal)) return reopening;
+  const entered = evaluateProbe(resource, probed, seen.bypasses);
+  if (entered.outcome !== "proven") return fault ?? entered;
+  const result = hasTables
+    ? await evaluateTables(database, resource, wanted, seen, signal)
+    : (fault ?? entered);
+  return result.outcome === "unknown" ? result : { ...result, guarantee: "Transactional" };
 };
 
 export const verifyGuard = async (
@@ -170,8 +227,10 @@ export const verifyGuard = async (
   try {
     const seen = await readGuardState(database, resource, wanted.tables, signal);
     if (seen === undefined) return open("the guard is not installed", "run fenceline guard install");
-    const result = await evaluateGuard(database, resource, wanted, seen, signal);
-    return { ...result, ...(seen.scope !== undefined && { scope: seen.scope }) };
+    const evaluate = [wanted, seen.policy].some(hasTransactionRoles) ? evaluateTransactions : evaluateTables;
+    const result = await evaluate(database, resource, wanted, seen, signal);
+    const hasTables = wanted.tables.length > 0 || !hasTransactionRoles(wanted);
+    return { ...result, ...(hasTables && seen.scope !== undefined && { scope: seen.scope }) };
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
     return { outcome: "unknown", message: error.message };

@@ -13,6 +13,8 @@ export interface GuardFlags extends DatabaseFlags {
   connectionTokens?: boolean;
   role?: string[];
   allRoles?: boolean;
+  /** False for `--no-transaction-role`. */
+  transactionRole?: string[] | false;
   enforcement?: string;
   lockTimeout?: string;
   ddlGuard?: boolean;
@@ -88,9 +90,11 @@ export const parseGuardSettings = ({
   role,
   allRoles,
   enforcement,
+  transactionRole,
 }: GuardFlags) => ({
   ...(connectionTokens !== undefined && { connectionTokens }),
   ...((role !== undefined || allRoles === true) && { roles: role ?? [] }),
+  ...(transactionRole !== undefined && { transactionRoles: transactionRole || [] }),
   ...(enforcement !== undefined && {
     enforcement: choice("--enforcement", enforcement, ["Audit", "Enforce"]),
   }),

@@ -122,10 +122,12 @@ const reasonText = (reason: string): string =>
 export const eventsFor = (input: EventInput): PendingEvent[] => {
   const { before, after } = input;
   const events: PendingEvent[] = [];
+  // No condition or alert accompanies this change, because the spec requests it.
+  const isDowngrade = before?.guarantee === "Fenced" && after.guarantee === "Transactional";
   if (before?.guarantee !== after.guarantee && after.guarantee !== undefined)
     events.push({
       reason: "GuaranteeChanged",
-      note: `the guarantee is ${after.guarantee}: ${guaranteeMeaning[after.guarantee]}${unguarded(input)}`,
+      note: `the guarantee is ${after.guarantee}${isDowngrade ? ", down from Fenced" : ""}: ${guaranteeMeaning[after.guarantee]}${unguarded(input)}`,
     });
   const needed = [before, after].map((status) => findMessage(status, reconciliationCondition));
   if (needed[0] === undefined && needed[1] !== undefined)

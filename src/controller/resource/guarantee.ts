@@ -4,8 +4,8 @@
  *
  * | last probe | age | guarantee |
  * | --- | --- | --- |
- * | passed, on an OnGrant boundary | up to 60 s | Fenced; Idempotent for a gateway |
- * | found a bypass | any | Advisory, with the bypass |
+ * | passed, on an OnGrant boundary | up to 60 s | Fenced; Transactional with transaction roles; Idempotent for a gateway |
+ * | found a bypass | any | Advisory, with the bypass; Transactional if it affects only guarded tables |
  * | none, or later probes got no response | more than 60 s | Advisory, with the cause |
  */
 import type { Guarantee } from "../../core/resource.ts";
@@ -19,7 +19,7 @@ import type { ProbeMemory } from "./memory/probe.ts";
 
 export interface Proof {
   guarantee: Guarantee;
-  /** Why the guarantee is Advisory although the guard is installed. */
+  /** Why the guarantee is lower than the spec requests, although the guard is installed. */
   open: string | undefined;
   /** `open` without its remedy, if the boundary separates the two. */
   openCause?: string | undefined;
@@ -121,6 +121,7 @@ export const reconcileGuarantee = async (
         open: tried.found.message,
         openCause: tried.found.cause,
         consequence: tried.found.consequence,
+        guarantee: tried.found.guarantee,
         scope: tried.found.scope,
       };
     else if (before === undefined || elapsed(before.at, at) >= proofValidMs)
@@ -130,7 +131,7 @@ export const reconcileGuarantee = async (
   }
   if (last?.open !== undefined)
     return {
-      ...unproven,
+      guarantee: last.guarantee ?? "Advisory",
       open: last.open,
       openCause: last.openCause,
       consequence: last.consequence,

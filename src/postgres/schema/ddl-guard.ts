@@ -30,6 +30,9 @@ export const createDdlGuard = (version: number): string =>
 /** Makes {@link createDdlGuard} add the DDL guard to an existing schema, or fail. Runs after ownership.sql. */
 export const requestDdlGuard = "set local fenceline.ddl_guard = 'requested'";
 
+/** Keeps {@link createDdlGuard} from adding the DDL guard to a database that has no guarded table. */
+export const skipDdlGuard = "set local fenceline.skip_ddl_guard = on";
+
 /**
  * The function bodies that earlier releases installed, each with the last schema version whose triggers it protects.
  * Version 0.2.0 installs the current body. After any change, it reports the DDL guard as outdated and belongs here.
@@ -37,7 +40,7 @@ export const requestDdlGuard = "set local fenceline.ddl_guard = 'requested'";
 const released = [
   { digest: "1cc658d5ae987d7349d88a34aecb644cb0da257c68993f22f54ef85de187bb32", lastVersion: 4 },
   { digest: "bf0c6714e5f41be0a1b944905b616983943501754a9e32b42a22907467e6736f", lastVersion: 4 },
-  { digest: "567583cdc6411365be0f040acd907fb8fea814780a4b4a20e83088764b2c0bce", lastVersion: 7 },
+  { digest: "567583cdc6411365be0f040acd907fb8fea814780a4b4a20e83088764b2c0bce", lastVersion: 8 },
 ];
 
 /** The SHA-256 digests of the DDL guards that protect a schema version. */

@@ -23,6 +23,10 @@ begin
     end if;
     return;
   end if;
+  if current_setting('fenceline.skip_ddl_guard', true) = 'on' and wanted in ('optional', 'absent')
+    and not exists (select from fenceline.guarded) then
+    return;
+  end if;
   if not (select r.rolsuper from pg_roles r where r.rolname = current_user) then
     -- The DDL guard rejects commands that work without it, so an upgrade or repair does not add it.
     if wanted = 'absent' then

@@ -13,4 +13,14 @@ do $do$ begin
   if to_regclass('fenceline.policy') is not null then
     grant select on fenceline.policy to fenceline_reader, fenceline_issuer, fenceline_admin;
   end if;
+  if to_regclass('fenceline.transaction_role') is not null then
+    grant select on fenceline.transaction_role to fenceline_reader, fenceline_issuer, fenceline_admin;
+  end if;
+end $do$`;
+
+/** Restores the privileges of transaction roles. It runs as the installing role, which may own the schema. */
+export const transactionPrivileges = `do $do$ begin
+  if to_regproc('fenceline.grant_transaction_roles') is not null then
+    perform fenceline.grant_transaction_roles();
+  end if;
 end $do$`;

@@ -13,6 +13,7 @@ import { readSchemaVersion, type TableName } from "./guard.ts";
 const kinds = [
   "function",
   "rights",
+  "access",
   "unguarded",
   "swapped",
   "key",

@@ -113,7 +113,7 @@ export const unguardTable = (table: GuardedTable): Statement<{ done?: unknown }>
   row: nothing,
 });
 
-/** Fails with FNC03 if no table is guarded for the resource. */
+/** Fails with FNC03 for an unknown resource. */
 export const configure = (
   resource: string,
   mode: "Hold" | "Once",
@@ -141,4 +141,10 @@ export const probe = (resource: string): Statement<Probed> => ({
   text: sql`set local statement_timeout = '8s'; set local fenceline.enforce = on; set local jit = off;
     select relation, missing, stale, current from fenceline.probe(${resource})`,
   row: probed,
+});
+
+/** Probes `enter` and `enter_key` as a worker calls them, also in audit mode. Requires schema version 8. */
+export const probeEnter = (resource: string): Statement<Probed & { proven: boolean }> => ({
+  text: sql`set local jit = off; select * from fenceline.probe_enter(${resource})`,
+  row: probed.extend({ proven: z.boolean() }),
 });

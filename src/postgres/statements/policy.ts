@@ -4,6 +4,8 @@ import { sql, type Statement } from "../sql.ts";
 
 /** The schema version that these statements require. */
 export const policySchemaVersion = 5;
+/** The schema version that fenced transactions require. */
+export const transactionsSchemaVersion = 8;
 
 const policyRow = z.object({
   connectionTokens: z.boolean(),
@@ -11,19 +13,42 @@ const policyRow = z.object({
   roles: z.array(z.string()),
   enforcement: z.enum(["Audit", "Enforce"]),
 });
-export type GuardPolicy = z.infer<typeof policyRow>;
+type TablePolicy = z.infer<typeof policyRow>;
+export interface GuardPolicy extends TablePolicy {
+  /** The roles that may present the resource's tokens without fenceline_worker. Empty without fenced transactions. */
+  transactionRoles: string[];
+}
 export type GuardPolicyChange = { [Name in keyof GuardPolicy]?: GuardPolicy[Name] | undefined };
 
 const textArray = (items: readonly string[]): string =>
   `array[${items.map((item) => sql`${item}`).join(", ")}]::text[]`;
 
 /** Returns no row if the policy was never configured. */
-export const storedPolicy = (resource: string): Statement<GuardPolicy> => ({
+export const storedPolicy = (resource: string): Statement<TablePolicy> => ({
   text: sql`select connection_tokens as "connectionTokens", roles, enforcement from fenceline.policy where resource = ${resource}`,
   row: policyRow,
 });
 
-/** Omitted settings keep their values. */
+/** Lists the transaction roles of one resource, or of all. `isUsable` is false if a role or its privileges are missing. */
+export const storedTransactionRoles = (
+  resource?: string,
+): Statement<{ resource: string; role: string; isUsable: boolean }> => ({
+  text: sql`select t.resource, t.role, coalesce(has_schema_privilege(r.oid, 'fenceline', 'USAGE') and not exists (
+        select from pg_proc p, aclexplode(p.proacl) a
+          where p.pronamespace = 'fenceline'::regnamespace and a.grantee = 'fenceline_worker'::regrole
+            and not has_function_privilege(r.oid, p.oid, 'EXECUTE')), false) as "isUsable"
+    from fenceline.transaction_role t left join pg_roles r on r.rolname::text = t.role
+    where t.resource = coalesce(${resource}, t.resource) order by 1, 2`,
+  row: z.object({ resource: z.string(), role: z.string(), isUsable: z.boolean() }),
+});
+
+/** Replaces the transaction roles of a resource, and creates its high-water mark. Requires fenceline_owner. */
+export const configureTransactions = (resource: string, roles: readonly string[]): Statement<unknown> => ({
+  text: `select fenceline.configure_transactions(${sql`${resource}`}, ${textArray(roles)})`,
+  row: z.unknown(),
+});
+
+/** Configures the policy of the guarded tables. Omitted settings keep their values. */
 export const configurePolicy = (
   resource: string,
   { connectionTokens, roles, enforcement }: GuardPolicyChange,

@@ -90,7 +90,11 @@ export const isGuarded = (resource: string): string =>
   sql`exists (select from fenceline.guarded where resource = ${resource})`;
 
 /** Adds `worker` to the roles of an existing guard, and warns if its policy differs from the given one. */
-export const joinGuard = (resource: string, worker: string, policy: GuardPolicy): string =>
+export const joinGuard = (
+  resource: string,
+  worker: string,
+  policy: Omit<GuardPolicy, "transactionRoles">,
+): string =>
   fill(sqlFile("statements/setup-join"), { guard: JSON.stringify({ resource, worker, ...policy }) });
 
 /** Fails if another job's worker would become exempt, and warns if it could disable the guard. */

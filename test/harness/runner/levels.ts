@@ -95,6 +95,7 @@ export const levels: readonly Level[] = [
       "released",
       "sessions/proof",
       "takeover",
+      "transactions",
     ].map((name) => `test/postgres/${name}.test.ts`),
     vitest: {
       globalSetup: ["test/harness/postgres-servers/global-setup.ts"],

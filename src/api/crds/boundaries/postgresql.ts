@@ -29,6 +29,11 @@ export const postgresqlSpec = z
       .describe(
         "Hold (default) allows any number of transactions per token. Once allows one committed transaction per token, with any number of writes.",
       ),
+    transactionRoles: z.array(identifier).min(1).max(64).optional().meta({
+      description:
+        "Existing database roles whose transactions are fenced by fenceline.enter, whatever tables they write: 1 to 64. While this is set, tables are optional and the guarantee is at most Transactional. Requires advance OnGrant.",
+      "x-kubernetes-list-type": "set",
+    }),
     connectionTokens: z
       .boolean()
       .optional()
@@ -58,18 +63,34 @@ export const postgresqlSpec = z
       )
       .min(1)
       .max(256)
+      .optional()
       .meta({
-        description: "Tables that reject writes with a stale token: 1 to 256.",
+        description:
+          "Tables that reject writes with a stale or missing token: 1 to 256. Required unless transactionRoles is set.",
         ...listMap("schema", "name"),
       }),
   })
   .meta({
     description: "A PostgreSQL database. Required with type PostgreSQL, and not allowed otherwise.",
-    ...rules({
-      rule: "self.manage == has(self.adminSecretRef)",
-      message: "must be set if and only if manage is true: set both or neither",
-      fieldPath: ".adminSecretRef",
-    }),
+    ...rules(
+      {
+        rule: "self.manage == has(self.adminSecretRef)",
+        message: "must be set if and only if manage is true: set both or neither",
+        fieldPath: ".adminSecretRef",
+      },
+      {
+        rule: "has(self.tables) || has(self.transactionRoles)",
+        message:
+          "is required: list the tables to guard, or set transactionRoles to fence only the transactions that present a token",
+        fieldPath: ".tables",
+      },
+      {
+        rule: "has(self.tables) || !(has(self.roles) || has(self.enforcement) || has(self.connectionTokens) && self.connectionTokens)",
+        message:
+          "is required with roles, enforcement or connectionTokens: list the tables, or remove those fields",
+        fieldPath: ".tables",
+      },
+    ),
   });
 
 /** A rule of `spec.boundary`, because it also reads `advance`. */
@@ -77,4 +98,11 @@ export const connectionTokensRule = {
   rule: "!has(self.postgresql) || !has(self.postgresql.connectionTokens) || !self.postgresql.connectionTokens || (self.postgresql.mode == 'Hold' && self.advance == 'OnGrant')",
   message: "requires mode Hold and advance OnGrant: change those fields, or remove this one",
   fieldPath: ".postgresql.connectionTokens",
+};
+
+/** A rule of `spec.boundary`, because it also reads `advance`. */
+export const transactionRolesRule = {
+  rule: "!has(self.postgresql) || !has(self.postgresql.transactionRoles) || self.advance == 'OnGrant'",
+  message: "requires advance OnGrant: change that field, or remove this one",
+  fieldPath: ".postgresql.transactionRoles",
 };

@@ -24,6 +24,11 @@ const guardOptions = (command: Command, description: string): Command =>
 
 const policyOptions = (command: Command): Command =>
   command
+    .option(
+      "--transaction-role <role...>",
+      "fence the transactions of these existing roles, with or without guarded tables; replaces the list",
+    )
+    .option("--no-transaction-role", "remove all transaction roles (default: unchanged, at first this)")
     .option("--connection-tokens", "also accept the token in a connection's startup options")
     .option("--no-connection-tokens", "accept only fenceline.enter (default: unchanged, at first this)")
     .option(
@@ -53,7 +58,7 @@ export const guardCommand: CommandDefinition = {
     });
     guardOptions(
       policyOptions(command.command("install")),
-      "install, upgrade or repair the guard; without --table, the schema and all existing guards",
+      "install, upgrade or repair the guard; without --resource, the schema and all existing guards",
     )
       .option(
         "--ddl-guard",
@@ -66,7 +71,7 @@ export const guardCommand: CommandDefinition = {
     )
       .option("-o, --output <form>", "json")
       .action(async (flags: GuardFlags) => {
-        result.code = await (await import("./guard.ts")).verify(flags, deps);
+        result.code = await (await import("./verify.ts")).verify(flags, deps);
       });
     databaseOptions(command.command("audit"))
       .description(

@@ -8,7 +8,7 @@
  * | last repair | the start of a repair | 5 minutes have passed (after a failure: a backoff from 30 s), or the cause changes |
  * | last update of `verifiedTime` | a passed probe | 10 minutes have passed |
  */
-import type { RoleScope } from "../../../boundary/port.ts";
+import type { RoleScope, WeakerGuarantee } from "../../../boundary/port.ts";
 import { backoffMs } from "../../../core/backoff.ts";
 import { elapsed, type MonoTime } from "../../../core/time.ts";
 
@@ -25,7 +25,7 @@ type CompletedProbe = Readonly<{
   open: string | undefined;
   openCause?: string | undefined;
   consequence?: string | undefined;
-  guarantee?: "Idempotent" | undefined;
+  guarantee?: WeakerGuarantee | undefined;
   scope?: RoleScope | undefined;
   at: MonoTime;
 }>;

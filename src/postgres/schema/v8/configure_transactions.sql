@@ -1,0 +1,41 @@
+-- Replaces the transaction roles of a resource, and creates its high-water mark if it has none. An empty list ends its
+-- fenced transactions. It changes no existing mark, so it never waits for a holder.
+
+create function fenceline.configure_transactions(resource text, roles text[]) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $fn$
+#variable_conflict use_variable
+declare
+  invalid text;
+  stored_advance text := (select k.advance from fenceline.mark k where k.resource = resource);
+begin
+  if roles is null then
+    raise invalid_parameter_value using message = 'the list of transaction roles is null',
+      hint = 'Pass an empty array to remove all of them.';
+  end if;
+  select n into invalid from unnest(roles) n where not exists (select from pg_roles r where r.rolname::text = n);
+  if found then
+    raise undefined_object using message = format('role "%s" does not exist', invalid),
+      hint = 'Create the role, or correct its name.';
+  end if;
+  select n into invalid from unnest(roles) n where n ~ '^(pg_|fenceline_(owner|admin|issuer|worker|reader|migrator|prober)$)';
+  if found then
+    raise invalid_parameter_value using message = format('the predefined role %I cannot be a transaction role', invalid),
+      hint = 'Name the role with which the application connects.';
+  end if;
+  if roles <> '{}' and stored_advance is null then
+    perform fenceline.add_resource(resource, 'OnGrant');
+  elsif roles <> '{}' and stored_advance <> 'OnGrant' then
+    raise invalid_parameter_value using message = 'fenced transactions require advance OnGrant',
+      hint = format('Run fenceline guard install --resource %s --advance OnGrant first.', resource);
+  end if;
+  lock table fenceline.transaction_role in share row exclusive mode;
+  delete from fenceline.transaction_role t where t.resource = resource and t.role <> all (roles);
+  insert into fenceline.transaction_role select resource, n from unnest(roles) n on conflict do nothing;
+  perform fenceline.grant_transaction_roles();
+  select n into invalid from unnest(roles) n where not has_schema_privilege(n::name, 'fenceline', 'USAGE');
+  if found then
+    raise insufficient_privilege using message = format('%I cannot grant USAGE on the schema fenceline to %I', current_user, invalid),
+      hint = format('As the owner of that schema, run: grant usage on schema fenceline to %I', invalid);
+  end if;
+end
+$fn$
