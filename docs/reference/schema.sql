@@ -1,4 +1,4 @@
--- The schema fenceline after all migrations (version 7). This file is for reading: install the schema with
+-- The schema fenceline after all migrations (version 8). This file is for reading: install the schema with
 -- `fenceline guard install`. It omits object owners, the counters that each resource gets, and the DDL guard
 -- (src/postgres/schema/ddlguard.sql). [R] marks a rule of docs/development/protocol.md.
 -- Function bodies and table comments are shown as installed. Released ones are checksummed and keep their wording.
@@ -237,6 +237,14 @@ create table fenceline.audit_period (
   constraint audit_period_pkey PRIMARY KEY (resource)
 );
 comment on table fenceline.audit_period is 'When the audit of each resource was started or last reset.';
+
+create table fenceline.transaction_role (
+  resource text collate "C" not null,
+  role text collate "C" not null,
+  constraint transaction_role_pkey PRIMARY KEY (resource, role)
+);
+comment on table fenceline.transaction_role is 'The roles that may present the tokens of a resource without fenceline_worker.';
+grant select on fenceline.transaction_role to fenceline_admin, fenceline_issuer, fenceline_reader;
 
 -- ==================== Functions, by name ====================
 
@@ -560,6 +568,21 @@ begin
 end
 $fn$;
 
+-- Whether audit mode also accepts an invalid token that this session presents. With fenced transactions it accepts only
+-- writes without a token, because those transactions rely on the result of `enter`. [F3]
+--
+-- Source: src/postgres/schema/v8/audits_tokens.sql
+-- Callers: the owner only
+create function fenceline.audits_tokens(resource text) returns boolean
+language plpgsql stable set search_path = pg_catalog, pg_temp as $fn$
+begin
+  if not fenceline.auditing($1) then
+    return false;
+  end if;
+  return not exists (select from fenceline.transaction_role t where t.resource = $1);
+end
+$fn$;
+
 -- Makes a manual change of a mark wait for the writers that hold only its gate. The guard's own functions take the gate
 -- first, so no grant depends on these triggers. A closed mark is skipped, because a reopening changes thousands.
 --
@@ -603,6 +626,41 @@ begin
       'Another cluster issues tokens for this resource: use another resource name, or call fenceline.take_over.');
   end if;
   return m;
+end
+$fn$;
+
+-- Limits a transaction role to the resources that list it. `scope` is a resource, or one of its keys.
+--
+-- The EXECUTE privilege on this function marks the roles whose other privileges came from `grant_transaction_roles`.
+-- Every other caller has its privileges from a Fenceline role, a manual grant or its own SECURITY DEFINER function, and is
+-- not limited.
+--
+-- Source: src/postgres/schema/v8/check_access.sql
+-- Callers: the owner only
+create function fenceline.check_access(scope text, is_read boolean) returns void
+language plpgsql stable set search_path = pg_catalog, pg_temp as $fn$
+declare
+  -- current_user is the owner of the calling function.
+  caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+  wanted text collate "C";
+begin
+  if not has_function_privilege(caller, 'fenceline.check_access(text, boolean)'::regprocedure, 'EXECUTE') then
+    return;
+  end if;
+  wanted := split_part(scope, '/', 1) || '/' || split_part(scope, '/', 2);
+  perform from fenceline.transaction_role t
+    where t.resource = wanted and pg_has_role(caller, to_regrole(quote_ident(t.role))::oid, 'USAGE');
+  if found then
+    return;
+  end if;
+  perform from unnest('{fenceline_worker, fenceline_owner}'::name[]
+      || case when is_read then '{fenceline_reader, fenceline_issuer, fenceline_admin}'::name[] end) unlimited
+    where pg_has_role(caller, unlimited, 'USAGE');
+  if not found then
+    raise insufficient_privilege using
+      message = format('role %I is not a transaction role of %s', caller, coalesce(wanted, 'every resource')),
+      hint = 'Correct the name of the resource, or add the role to its spec.boundary.postgresql.transactionRoles.';
+  end if;
 end
 $fn$;
 
@@ -802,6 +860,50 @@ begin
 end
 $fn$;
 
+-- Replaces the transaction roles of a resource, and creates its high-water mark if it has none. An empty list ends its
+-- fenced transactions. It changes no existing mark, so it never waits for a holder.
+--
+-- Source: src/postgres/schema/v8/configure_transactions.sql
+-- Callers: the owner only
+create function fenceline.configure_transactions(resource text, roles text[]) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $fn$
+#variable_conflict use_variable
+declare
+  invalid text;
+  stored_advance text := (select k.advance from fenceline.mark k where k.resource = resource);
+begin
+  if roles is null then
+    raise invalid_parameter_value using message = 'the list of transaction roles is null',
+      hint = 'Pass an empty array to remove all of them.';
+  end if;
+  select n into invalid from unnest(roles) n where not exists (select from pg_roles r where r.rolname::text = n);
+  if found then
+    raise undefined_object using message = format('role "%s" does not exist', invalid),
+      hint = 'Create the role, or correct its name.';
+  end if;
+  select n into invalid from unnest(roles) n where n ~ '^(pg_|fenceline_(owner|admin|issuer|worker|reader|migrator|prober)$)';
+  if found then
+    raise reserved_name using
+      message = format('the predefined role %I cannot be a transaction role: name the role of the application', invalid);
+  end if;
+  if roles <> '{}' and stored_advance is null then
+    perform fenceline.add_resource(resource, 'OnGrant');
+  elsif roles <> '{}' and stored_advance <> 'OnGrant' then
+    raise feature_not_supported using message = format(
+      'fenced transactions require advance OnGrant: first run fenceline guard install --resource %s --advance OnGrant', resource);
+  end if;
+  lock table fenceline.transaction_role in share row exclusive mode;
+  delete from fenceline.transaction_role t where t.resource = resource and t.role <> all (roles);
+  insert into fenceline.transaction_role select resource, n from unnest(roles) n on conflict do nothing;
+  perform fenceline.grant_transaction_roles();
+  select n into invalid from unnest(roles) n where not has_schema_privilege(n::name, 'fenceline', 'USAGE');
+  if found then
+    raise invalid_grant_operation using message = format(
+      '%I does not own the schema fenceline: as its owner, run grant usage on schema fenceline to %I', current_user, invalid);
+  end if;
+end
+$fn$;
+
 -- Whether this transaction's claim is current, under the locks of `lock_mark`. It serves the modes that need a row lock,
 -- and transactions that have entered several resources. CASE keeps writers without a claim away from the gate.
 --
@@ -908,13 +1010,14 @@ $fn$;
 
 -- Written in PL/pgSQL so that the plan is cached per session.
 --
--- Source: src/postgres/schema/v3/effect.sql
+-- Source: src/postgres/schema/v8/effect.sql
 -- Callers: fenceline_worker, fenceline_reader, fenceline_issuer, fenceline_admin
 create function fenceline.effect(of_resource text, of_name text, of_id text) returns table (resource text, name text, id text, version bigint, state text, record jsonb, answer jsonb,
   answer_gone boolean, lease_ms integer, created timestamptz, changed timestamptz, first_sent_ms bigint, changed_ms bigint)
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$
 #variable_conflict use_column
 begin
+  perform fenceline.check_access($1, true);
   return query select e.resource, e.name, e.id, e.version, e.state, e.record, case when e.answer_until >= now() then e.answer end,
       e.answer_until < now(), e.lease_ms, e.created, e.changed,
       (extract(epoch from clock_timestamp() - e.first_sent) * 1000)::bigint,
@@ -1061,7 +1164,7 @@ $fn$;
 
 -- Writes one version of a side effect's record.
 --
--- Source: src/postgres/schema/v6/effect_write.sql
+-- Source: src/postgres/schema/v8/effect_write.sql
 -- Callers: fenceline_worker
 create function fenceline.effect_write(resource text, name text, id text, expected bigint, token bigint, state text,
   record jsonb, answer jsonb, lease_ms integer, keep interval) returns bigint
@@ -1072,6 +1175,7 @@ declare
   ended record;
   ignored text;
 begin
+  ignored := fenceline.check_access($1, false);
   if $6 in ('intended', 'sent') then
     -- A request that is already in flight can be updated with a stale token.
     if $4 > 0 then
@@ -1125,13 +1229,14 @@ $fn$;
 
 -- Lists the side effects of one key, of one resource and its keys, or of all resources, newest first.
 --
--- Source: src/postgres/schema/v5/effects.sql
+-- Source: src/postgres/schema/v8/effects.sql
 -- Callers: fenceline_worker, fenceline_reader, fenceline_issuer, fenceline_admin
 create function fenceline.effects(of_resource text, open boolean, most integer) returns table (resource text, name text, id text, version bigint, state text, record jsonb, answer jsonb,
   answer_gone boolean, lease_ms integer, created timestamptz, changed timestamptz, first_sent_ms bigint, changed_ms bigint)
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$
 #variable_conflict use_column
 begin
+  perform fenceline.check_access($1, true);
   if $2 then
     return query select e.resource, e.name, e.id, e.version, e.state, e.record, case when e.answer_until >= now() then e.answer end,
       e.answer_until < now(), e.lease_ms, e.created, e.changed,
@@ -1169,21 +1274,25 @@ $fn$;
 -- A worker presents its token for this transaction.
 --
 -- 1. Compare the token, and take the gate in shared mode. An advance waits in its fair queue. [R]
--- 2. Store a claim, which the trigger checks again.
+-- 2. Store a claim, which the trigger of a guarded table checks again.
 -- 3. Confirm the mark, because an advance may have committed before the gate was free: with a new snapshot, or where
 --    `lock_mark` needs it, with a row lock. [R] `enter_slowly` handles a row that is being changed.
 --
 -- PL/pgSQL reinitializes every statement and expression in each transaction, so this function uses few. Shared locks are
 -- never upgraded, because two holders would deadlock. Paths that raise the mark update the row first.
 --
--- Source: src/postgres/schema/v7/enter.sql
+-- Source: src/postgres/schema/v8/enter.sql
 -- Callers: fenceline_worker
 create function fenceline.enter(resource text, token bigint) returns boolean
 language plpgsql security definer as $fn$
 declare
   version pg_catalog.tid;
   is_recorded boolean;
+  ignored pg_catalog.text;
 begin
+  if not pg_catalog.pg_has_role(session_user, 'fenceline_worker', 'USAGE') then
+    ignored := fenceline.check_access($1 collate pg_catalog."C", false);
+  end if;
   if pg_catalog.current_setting('fenceline.tokens', true) operator(pg_catalog.<>) '' then
     perform fenceline.spare_session($1 collate pg_catalog."C", null, $2);
   end if;
@@ -1212,7 +1321,7 @@ begin
   elsif found then
     return fenceline.record_token($1 collate pg_catalog."C", null, $2);
   end if;
-  if fenceline.auditing($1) then
+  if fenceline.audits_tokens($1) then
     return fenceline.enter_audited($1, $2);
   end if;
   return fenceline.enter_slowly($1, $2);
@@ -1307,20 +1416,24 @@ begin
 end
 $fn$;
 
--- A worker presents its token for one key in this transaction, in the steps of `enter`. [R] In audit mode an invalid token
--- is accepted here, and the trigger records it.
+-- A worker presents its token for one key in this transaction, in the steps of `enter`. [R] Where `audits_tokens`
+-- holds, an invalid token is accepted here, and the trigger records it.
 --
 -- FOR KEY SHARE is sufficient: see the constraint `key_mark_locked_columns`. Parameters inherit the collation of the
 -- caller's arguments, hence the COLLATE clauses.
 --
--- Source: src/postgres/schema/v7/enter_key.sql
+-- Source: src/postgres/schema/v8/enter_key.sql
 -- Callers: fenceline_worker
 create function fenceline.enter_key(resource text, key text, token bigint) returns boolean
 language plpgsql security definer as $fn$
 declare
   version pg_catalog.tid;
   is_recorded boolean;
+  ignored pg_catalog.text;
 begin
+  if not pg_catalog.pg_has_role(session_user, 'fenceline_worker', 'USAGE') then
+    ignored := fenceline.check_access($1 collate pg_catalog."C", false);
+  end if;
   if pg_catalog.current_setting('fenceline.tokens', true) operator(pg_catalog.<>) '' then
     perform fenceline.spare_session($1 collate pg_catalog."C", $2, $3);
   end if;
@@ -1347,7 +1460,7 @@ $fn$;
 
 -- Handles the calls that the single query of `enter_key` did not accept.
 --
--- Source: src/postgres/schema/v6/enter_key_slowly.sql
+-- Source: src/postgres/schema/v8/enter_key_slowly.sql
 -- Callers: the owner only
 create function fenceline.enter_key_slowly(resource text, key text, token bigint) returns boolean
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$
@@ -1359,7 +1472,7 @@ begin
     ignored := fenceline.malformed('enter_key needs a key of 1 to 256 bytes and a positive token');
   end if;
   code := fenceline.check_key($1, $2, $3, true);
-  if code is not null and not fenceline.auditing($1) then
+  if code is not null and not fenceline.audits_tokens($1) then
     ignored := fenceline.refuse_key(code, $1, $2, $3);
   end if;
   return true;
@@ -1755,6 +1868,49 @@ begin
 end
 $fn$;
 
+-- Gives each listed role the functions of fenceline_worker, and revokes them from the roles that are no longer listed.
+-- Membership in fenceline_worker would instead make the role a worker of every resource on the server.
+--
+-- It runs with the caller's privileges, because only the owner of the schema can grant USAGE on it.
+--
+-- Source: src/postgres/schema/v8/grant_transaction_roles.sql
+-- Callers: the owner only
+create function fenceline.grant_transaction_roles() returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $fn$
+declare
+  marker regprocedure := 'fenceline.check_access(text, boolean)';
+  owns_schema boolean := pg_has_role((select n.nspowner from pg_namespace n where n.nspname = 'fenceline'), 'USAGE');
+  command text;
+begin
+  -- Concurrent grants on one function would fail. Readers do not wait for this lock.
+  lock table fenceline.transaction_role in share row exclusive mode;
+  for command in
+    with listed as (
+      select distinct r.oid::regrole as role from fenceline.transaction_role t join pg_roles r on r.rolname::text = t.role
+    ), granted as (
+      select p.oid::regprocedure as function, a.grantee::regrole as role
+        from pg_proc p, aclexplode(p.proacl) a
+        where p.pronamespace = 'fenceline'::regnamespace and a.grantee not in (0, p.proowner)
+    ), needed as (
+      select g.function from granted g where g.role = 'fenceline_worker'::regrole union select marker
+    ), unlisted as (
+      select g.role from granted g where g.function = marker except select l.role from listed l
+    )
+    select format('grant execute on function %s to %s', m.function, m.role)
+      from (select n.function, l.role from needed n, listed l except select g.function, g.role from granted g) m
+    union all
+    select format('grant usage on schema fenceline to %s', l.role) from listed l
+      where owns_schema and not has_schema_privilege(l.role, 'fenceline', 'USAGE')
+    union all
+    select format('revoke execute on function %s from %s', n.function, u.role) from needed n, unlisted u
+    union all
+    select format('revoke usage on schema fenceline from %s', u.role) from unlisted u where owns_schema
+  loop
+    execute command;
+  end loop;
+end
+$fn$;
+
 -- Guards a table or repairs its guard, with the privileges of the caller. It locks the table only if a trigger differs.
 --
 -- Source: src/postgres/schema/v5/guard.sql
@@ -1959,7 +2115,7 @@ $fn$;
 -- Applies the policy to one key of a row, as `judge_write` does for a table. A token that was presented for the key is
 -- always checked, even that of an exempt role.
 --
--- Source: src/postgres/schema/v6/judge_key_slowly.sql
+-- Source: src/postgres/schema/v8/judge_key_slowly.sql
 -- Callers: the owner only
 create function fenceline.judge_key_slowly(resource text, relid oid, key text) returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$
@@ -1977,8 +2133,13 @@ begin
     return;
   end if;
   code := fenceline.check_key($1, $3, token, false);
-  if code is null or fenceline.audit_write($1, $2, code) then
+  if code is null then
     return;
+  end if;
+  if code = 'FNC02' or fenceline.audits_tokens($1) then
+    if fenceline.audit_write($1, $2, code) then
+      return;
+    end if;
   end if;
   if not exists (select from fenceline.mark k where k.resource = $1) then
     -- Raises unknown_resource, unless the snapshot predates an installation in audit mode.
@@ -2214,18 +2375,29 @@ begin
 end
 $fn$;
 
--- Source: src/postgres/schema/v2/may_manage.sql
+-- A resource belongs to the owners of its guarded tables, and to its transaction roles.
+--
+-- Source: src/postgres/schema/v8/may_manage.sql
 -- Callers: the owner only
 create function fenceline.may_manage(resource text) returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$
 declare
   other text;
 begin
+  if fenceline.acts_as(session_user, 'fenceline_owner'::regrole) then
+    return;
+  end if;
   select g.name into other from fenceline.guarded g join pg_class c on c.oid = g.relid
     where g.resource = $1 and not fenceline.acts_as(session_user, c.relowner) limit 1;
-  if found and not fenceline.acts_as(session_user, 'fenceline_owner'::regrole) then
+  if found then
     raise exception using errcode = '42501', message = format('%s is guarded for this resource and belongs to another role', other),
       hint = 'Ask the owner of every table of the resource, or a member of fenceline_owner.';
+  end if;
+  select t.role into other from fenceline.transaction_role t
+    where t.resource = $1 and fenceline.acts_as(session_user, to_regrole(quote_ident(t.role))::oid) is not true limit 1;
+  if found then
+    raise exception using errcode = '42501', message = format('%s fences the transactions of another role, %I', $1, other),
+      hint = 'Ask a member of every transaction role of the resource, or of fenceline_owner.';
   end if;
 end
 $fn$;
@@ -2357,6 +2529,77 @@ begin
 end
 $fn$;
 
+-- Calls `enter` and `enter_key` with no token, a stale token and the current token, and returns the SQLSTATEs. Each call is
+-- rolled back. `enter_key` gets a scratch key.
+--
+-- `enter` uses the resource's own mark, which cannot be changed without waiting for its holder. While no token is below
+-- that mark, the next higher one takes the place of the stale token. A call for which no token exists returns "-".
+--
+-- Source: src/postgres/schema/v8/probe_enter.sql
+-- Callers: fenceline_issuer, fenceline_admin
+create function fenceline.probe_enter(resource text)
+returns table (relation text, missing text, stale text, current text, proven boolean)
+language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$
+declare
+  m fenceline.mark := fenceline.lock_mark($1);
+  scratch text := 'fenceline-probe-' || gen_random_uuid();
+  high bigint;
+  trial record;
+  seen text;
+  results text[];
+begin
+  if m.id is null then
+    perform fenceline.unknown($1, null);
+  end if;
+  foreach relation in array array['fenceline.enter', 'fenceline.enter_key'] loop
+    high := case relation when 'fenceline.enter' then m.granted else 2 end;
+    results := '{}';
+    proven := true;
+    for trial in select * from (values
+        (1, null, 'FNC02', true),
+        (2, case when high > 1 then high - 1 else high + 1 end, case when high > 1 then 'FNC01' else 'FNC04' end,
+          high > 1 or m.issuer is not null),
+        (3, high, '00000', high > 0)
+      ) t (step, token, expected, applies) order by t.step
+    loop
+      if not trial.applies then
+        results := results || '-'::text;
+        continue;
+      end if;
+      begin
+        perform set_config('fenceline.probe', 'on', true);
+        if relation = 'fenceline.enter' then
+          if m.mode = 'Once' then
+            update fenceline.mark k set used = k.granted, used_by = pg_current_xact_id() where k.id = m.id;
+          end if;
+          perform fenceline.enter($1, trial.token);
+        else
+          loop
+            insert into fenceline.key_mark (resource, key, granted, attempt, home)
+              values ($1, scratch, high, 'probe', coalesce(m.home, fenceline.identity())) on conflict do nothing;
+            exit when found;
+          end loop;
+          perform fenceline.enter_key($1, scratch, trial.token);
+        end if;
+        raise exception using errcode = 'FNC00';
+      exception when others then
+        -- A timeout or transient failure is not a result.
+        if sqlstate ~ '^(40|53|55P03|57)' then
+          raise;
+        end if;
+        seen := replace(sqlstate, 'FNC00', '00000');
+      end;
+      results := results || seen;
+      proven := proven and (seen = trial.expected or seen = 'FNC07' and fenceline.closing(m) is not null);
+    end loop;
+    missing := results[1];
+    stale := results[2];
+    current := results[3];
+    return next;
+  end loop;
+end
+$fn$;
+
 -- Returns the SQLSTATEs of a keyed table's row triggers with no token, a stale token and the current token.
 --
 -- Writing a real row would need a live key, and would lock the row and run the application's triggers. Instead this
@@ -2454,7 +2697,7 @@ $fn$;
 --
 -- The checkpoint's row lock writes WAL, so the reader's commit flushes it even if its writer used asynchronous commit.
 --
--- Source: src/postgres/schema/v7/read_checkpoint.sql
+-- Source: src/postgres/schema/v8/read_checkpoint.sql
 -- Callers: fenceline_worker
 create function fenceline.read_checkpoint(resource text, token bigint, name text default 'main') returns jsonb
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$
@@ -2462,6 +2705,7 @@ declare
   m fenceline.mark;
   ignored text;
 begin
+  ignored := fenceline.check_access($1, false);
   if current_setting('transaction_isolation') <> 'read committed' then
     raise exception using errcode = '25001', message = 'a checkpoint is read at isolation level read committed',
       hint = 'Read it in a transaction of its own, before the one that goes on from there.';
@@ -2530,7 +2774,7 @@ $fn$;
 -- Records that this transaction presented a current token, unless that is known. Always returns true. The row and the
 -- session's list of recent tokens are rolled back together. For a key, the mark replaces that list, except at SERIALIZABLE.
 --
--- Source: src/postgres/schema/v6/record_token.sql
+-- Source: src/postgres/schema/v8/record_token.sql
 -- Callers: the owner only
 create function fenceline.record_token(resource text, key text, token bigint) returns boolean
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$
@@ -2545,9 +2789,12 @@ begin
   end if;
   -- The gateway claims side effects on its own connection, which shows nothing about the job's writes to tables.
   if current_setting('fenceline.claiming', true) = 'on' then
-    if exists (select from fenceline.guarded g where g.resource = $1) then
+    if exists (select from fenceline.guarded g where g.resource = $1)
+      or exists (select from fenceline.transaction_role t where t.resource = $1) then
       return true;
     end if;
+  else
+    perform fenceline.warn_if_exempt($1);
   end if;
   if $2 is null then
     -- Only advances delete old evidence.
@@ -2582,10 +2829,10 @@ language sql stable security definer set search_path = pg_catalog, pg_temp as $f
   from fenceline.mark k where k.resource = $1
 $fn$;
 
--- Rejects a token. Sequences, which survive the rollback, count rejections, except for probes and in audit mode.
+-- Rejects a token. Sequences, which survive the rollback, count rejections, except for probes and audited tokens.
 -- A replicated mark can lack them until the next installation.
 --
--- Source: src/postgres/schema/v7/refuse.sql
+-- Source: src/postgres/schema/v8/refuse.sql
 -- Callers: the owner only
 create function fenceline.refuse(code text, m fenceline.mark, offered text) returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$
@@ -2615,7 +2862,7 @@ begin
   elsif code = 'FNC02' and strpos(',' || fenceline.startup_tokens(), ',' || m.resource || ':') > 0 then
     advice := advice || ' To accept the token of this connection instead, set spec.boundary.postgresql.connectionTokens.';
   end if;
-  if probing is not true and not fenceline.auditing(m.resource) then
+  if probing is not true and not fenceline.audits_tokens(m.resource) then
     perform nextval(to_regclass('fenceline.refused_' || m.id));
     if code in ('FNC01', 'FNC02') then
       perform nextval(to_regclass('fenceline.' || case code when 'FNC01' then 'stale_' else 'missing_' end || m.id));
@@ -2938,7 +3185,7 @@ $fn$;
 -- An index on the digest would prevent HOT updates of the ledger, so the search is bounded instead: every effect of
 -- this name while there are at most 500, and otherwise the ledger's newest 2,000.
 --
--- Source: src/postgres/schema/v6/same_request.sql
+-- Source: src/postgres/schema/v8/same_request.sql
 -- Callers: fenceline_worker
 create function fenceline.same_request(resource text, name text, id text, digest text) returns text
 language plpgsql stable security definer set search_path = pg_catalog, pg_temp as $fn$
@@ -2947,6 +3194,7 @@ declare
   examined integer;
   found_id text;
 begin
+  perform fenceline.check_access($1, true);
   select count(*), (array_agg(e.id order by e.created desc)
       filter (where e.id <> $3 and e.state in ('sent', 'unknown', 'succeeded')
         and coalesce(e.record ->> 'sortedDigest', e.record ->> 'digest') = $4))[1]
@@ -3381,6 +3629,37 @@ begin
   update fenceline.guarded g set name = g.relation::text where parse_ident(g.name) = qualified and g.relid <> $1
     and exists (select from pg_trigger t where t.tgrelid = g.relid and t.tgname = 'fenceline_statement');
   delete from fenceline.guarded g where g.relid = $1 or parse_ident(g.name) = qualified;
+end
+$fn$;
+
+-- Tells a session that presents a token that its other writes are not fenced. Most drivers discard notices, so the
+-- clients read the setting `fenceline.warning` when they enter.
+--
+-- A resource with fenced transactions promises nothing about those writes, and verification reports a worker that has
+-- fenceline_migrator.
+--
+-- Source: src/postgres/schema/v8/warn_if_exempt.sql
+-- Callers: the owner only
+create function fenceline.warn_if_exempt(resource text) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $fn$
+declare
+  warning text;
+begin
+  if not fenceline.exempt($1) then
+    return;
+  end if;
+  if fenceline.is_migrator(session_user)
+    or not exists (select from fenceline.guarded g where g.resource = $1)
+    or exists (select from fenceline.transaction_role t where t.resource = $1) then
+    return;
+  end if;
+  select format('database role %I is exempt from the guard of %s, so its writes without a token are not fenced: connect as %s,'
+      ' or add %1$I to spec.boundary.postgresql.roles of %2$s and to fenceline guard install --role',
+      session_user, p.resource, array_to_string(p.roles, ' or '))
+    into warning from fenceline.policy p where p.resource = $1;
+  if warning is distinct from current_setting('fenceline.warning', true) then
+    raise notice '%', set_config('fenceline.warning', warning, false);
+  end if;
 end
 $fn$;
 

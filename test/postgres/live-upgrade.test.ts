@@ -46,7 +46,7 @@ test("holders write throughout the upgrade of schema 6, and stale or closed toke
   const applied = await migrate(db.open("postgres"), migrations, 40_000).finally(
     () => (upgrade.isDone = true),
   );
-  expect(applied).toEqual([7]);
+  expect(applied).toEqual([7, 8]);
   expect(await stateOf(snapshot.query(`${under({ 2: 12 })}; commit`))).toBe("00000");
   expect(await Promise.all(writers.map(({ states }) => states))).toEqual([
     "00000",
@@ -81,6 +81,6 @@ test("the manual's commands load dumps from before and after the upgrade, and th
   expect(await enter()).toBe("FNC07");
   await shell(`mv older.dump shop.dump; ${loadOlder}`);
   await server.restart();
-  expect(await migrate(db.open("postgres"))).toEqual([7]);
+  expect(await migrate(db.open("postgres"))).toEqual([7, 8]);
   expect(await enter()).toBe("FNC07");
 });

@@ -86,7 +86,7 @@ test("a version 1 database works before the upgrade and is intact after it", asy
   );
   expect((await findBypasses(issuer, held.resource)).filter(({ state }) => state === "open")).toEqual([]);
 
-  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4, 5, 6, 7]);
+  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4, 5, 6, 7, 8]);
   expect(await look()).toEqual(before);
   for (const { resource } of [held, once, free, { resource: "shop/parts" }])
     expect(
@@ -146,7 +146,7 @@ test("only a superuser can upgrade a guard that a superuser installed", async ()
   await expect(migrate(owner)).rejects.toThrow(
     /a superuser installed the guard.*: run fenceline guard install as a superuser/,
   );
-  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4, 5, 6, 7]);
+  expect(await migrate(db.open("postgres"))).toEqual([2, 3, 4, 5, 6, 7, 8]);
   expect(await kinds()).not.toContain("version");
   expect(await migrate(owner)).toEqual([]);
   await owner.end();
@@ -178,7 +178,7 @@ test("upgrading from version 3 keeps effects, and then logs each reconciliation 
     code: "effect_unknown",
   });
 
-  expect(await migrate(db.open("postgres"))).toEqual([4, 5, 6, 7]);
+  expect(await migrate(db.open("postgres"))).toEqual([4, 5, 6, 7, 8]);
   expect(await charge("paid", async () => "second receipt")).toMatchObject({ value: "receipt" });
   const decide = (reason: string) =>
     db.admin.query("select fenceline.effect_decide($1, 'charge', 'lost', 2, 'succeeded', $2)", [

@@ -119,7 +119,7 @@ test("after an upgrade from schema 5, ends a session that blocks through another
   await using db = await createDatabase(5);
   const { resource, table, write } = await guardedWith(db, "connection_tokens => true");
   const old = await db.connect("worker", carrying(`${resource}:42`));
-  expect(await migrate(db.open("postgres"))).toEqual([6, 7]);
+  expect(await migrate(db.open("postgres"))).toEqual([6, 7, 8]);
   await old.query(write);
   const statement = `select from ${table} for update`;
   await old.query(`begin; ${statement}`);

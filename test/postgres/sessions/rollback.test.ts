@@ -32,7 +32,7 @@ test("this build upgrades a database of 388092f, which can still verify and repa
   const write = "insert into orders values (1)";
   const before = await db.connect("worker", carrying("shop/orders:42"));
   await before.query(write);
-  expect(await current("verify")).toContain("version 5, and version 7 is available");
+  expect(await current("verify")).toContain("version 5, and version 8 is available");
 
   await current("install");
   await before.query(write);

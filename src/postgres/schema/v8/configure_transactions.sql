@@ -19,14 +19,14 @@ begin
   end if;
   select n into invalid from unnest(roles) n where n ~ '^(pg_|fenceline_(owner|admin|issuer|worker|reader|migrator|prober)$)';
   if found then
-    raise invalid_parameter_value using message = format('the predefined role %I cannot be a transaction role', invalid),
-      hint = 'Name the role with which the application connects.';
+    raise reserved_name using
+      message = format('the predefined role %I cannot be a transaction role: name the role of the application', invalid);
   end if;
   if roles <> '{}' and stored_advance is null then
     perform fenceline.add_resource(resource, 'OnGrant');
   elsif roles <> '{}' and stored_advance <> 'OnGrant' then
-    raise invalid_parameter_value using message = 'fenced transactions require advance OnGrant',
-      hint = format('Run fenceline guard install --resource %s --advance OnGrant first.', resource);
+    raise feature_not_supported using message = format(
+      'fenced transactions require advance OnGrant: first run fenceline guard install --resource %s --advance OnGrant', resource);
   end if;
   lock table fenceline.transaction_role in share row exclusive mode;
   delete from fenceline.transaction_role t where t.resource = resource and t.role <> all (roles);
@@ -34,8 +34,8 @@ begin
   perform fenceline.grant_transaction_roles();
   select n into invalid from unnest(roles) n where not has_schema_privilege(n::name, 'fenceline', 'USAGE');
   if found then
-    raise insufficient_privilege using message = format('%I cannot grant USAGE on the schema fenceline to %I', current_user, invalid),
-      hint = format('As the owner of that schema, run: grant usage on schema fenceline to %I', invalid);
+    raise invalid_grant_operation using message = format(
+      '%I does not own the schema fenceline: as its owner, run grant usage on schema fenceline to %I', current_user, invalid);
   end if;
 end
 $fn$
