@@ -43,6 +43,8 @@ export const requireKeyMarks = ({ keys }: Boundary): KeyMarks => {
 export interface FindOptions {
   /** Read the credential again instead of using the cached one. */
   fresh?: boolean;
+  /** No request waits for the calls, so those of an idle resource may queue behind other resources. */
+  background?: boolean;
   signal?: AbortSignal;
 }
 

@@ -16,6 +16,14 @@ export type DriverResult =
 /** Connects to the boundary of a resource. A driver may cache connections until the spec changes. */
 export type BoundaryDriver = (resource: ResourceSpec, options: FindOptions) => Promise<DriverResult>;
 
+/** What a driver needs to know to spare idle resources. */
+export interface ResourceStates {
+  /** Whether the resource has a holder or waiter, or had one a moment ago. */
+  isActive(resource: `${string}/${string}`): boolean;
+  /** Whether the controller's last check found the boundary unusable. */
+  isFailing(resource: `${string}/${string}`): boolean;
+}
+
 export interface DriverDeps {
   client: Pick<KubeClient, "get">;
   /** Unset under `fenceline dev`, whose API server has no admission policies. */
@@ -25,6 +33,8 @@ export interface DriverDeps {
   /** Namespace of the controller's service account. */
   namespace: string;
   clock: Clock;
+  /** Default: every resource is active. */
+  states?: ResourceStates;
   /** URL prefixes of the object stores that resources may use. Default: none. */
   s3Endpoints?: readonly string[] | undefined;
   metrics: Pick<Metrics, "evictionsTotal">;

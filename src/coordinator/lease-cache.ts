@@ -330,7 +330,7 @@ export const makeLeaseCache = (clock: Clock, outages: Outages): LeaseCache => {
   return cache;
 };
 
-const expiresAt = ({ lease, observation }: CachedLease): number =>
+export const expiresAt = ({ lease, observation }: CachedLease): number =>
   after(observation.since, (lease.view.durationSeconds ?? 0) * 1000);
 
 /**

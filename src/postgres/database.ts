@@ -42,12 +42,15 @@ export interface Database {
   session<T>(use: (session: Session) => Promise<T>, options?: RunOptions): Promise<T>;
   /** Increases with every timeout, and every failure that retires the pooled connections. */
   generation(): number;
+  /** Closes the connections that no statement uses, and waits for the end of their sessions. Never rejects. */
+  closeUnused(): Promise<void>;
   end(): Promise<void>;
 }
 
 const ignore = () => undefined;
 
-const maxConnections = 4;
+/** The default size of a pool. */
+export const maxConnections = 4;
 const defaultTimeoutMs = 10_000;
 /** The part of the client's remaining time that the server gets. The rest is for the response. */
 const serverShare = 0.9;
@@ -79,7 +82,7 @@ const begin = (timeout: string, { lockMs, server }: RunOptions): string =>
   ].join("; ");
 
 /** Settles like `promise`, or rejects with the signal's reason if that is aborted first. */
-const unlessAborted = <T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> =>
+export const unlessAborted = <T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> =>
   signal === undefined
     ? promise
     : new Promise((resolve, reject) => {
@@ -97,14 +100,15 @@ type Rows = Record<string, unknown>[];
 const queryRows = async (client: PoolClient, text: string, values?: unknown[]): Promise<Rows> =>
   collectRows(await client.query<Rows[number]>(text, values));
 
-/** `connections` is the maximum pool size, including one reserved for urgent statements. */
+/** `connections` is the maximum pool size, including one reserved for urgent statements. An unused one is closed after `idleMs`. */
 export const openDatabase = (
   address: DatabaseAddress,
   clock: Pick<Clock, "mono" | "timer">,
   connections = maxConnections,
+  idleMs?: number,
 ): Database => {
   const where = describeAddress(address);
-  const pool = openPool(address, clock, connections);
+  const pool = openPool(address, clock, connections, idleMs);
   const ordinary = makeLimiter(connections - 1);
   /** The deadline of each operation in progress, with its caller's signal. */
   const operations = new Map<AbortController, AbortSignal | undefined>();
@@ -223,6 +227,7 @@ export const openDatabase = (
         false,
       ),
     generation: () => pool.generation() + transientFailures,
+    closeUnused: () => pool.closeUnused(),
     end() {
       for (const [deadline, signal] of operations) if (signal?.aborted) deadline.abort(signal.reason);
       return pool.end();

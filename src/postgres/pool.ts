@@ -22,6 +22,8 @@ export interface DatabasePool {
   abandon(client: PoolClient): void;
   /** Replaces every connection before its next use. */
   retire(): void;
+  /** Closes the connections that no statement uses, and waits for the end of their sessions. Never rejects. */
+  closeUnused(): Promise<void>;
   /** Checks in the background where the address leads, unless that is known from the last `maxAgeMs`. */
   checkAddress(maxAgeMs?: number): void;
   /** Increases whenever the connections are retired. */
@@ -30,7 +32,9 @@ export interface DatabasePool {
 }
 
 export const defaultConnectMs = 5_000;
-const idleMs = 60_000;
+const defaultIdleMs = 60_000;
+/** A server that does not respond never confirms the end of a session. */
+const closeTimeoutMs = 1_000;
 /** Bounds the time until a changed DNS record takes effect while the former primary still accepts writes. */
 const addressIntervalMs = 5_000;
 
@@ -66,7 +70,6 @@ const openDriverPool = (address: DatabaseAddress, settings: PoolConfig): Pool =>
     application_name: "fenceline",
     // A parameterized statement and its transaction then take one round trip.
     pipeline: true,
-    idleTimeoutMillis: idleMs,
     connectionTimeoutMillis: address.connectMs ?? defaultConnectMs,
     allowExitOnIdle: true,
     ...settings,
@@ -118,17 +121,22 @@ const readSession = async (
 export const describeAddress = ({ host, port, database }: DatabaseAddress): string =>
   `${host}:${port}/${database}`;
 
-/** `size` includes one connection that is reserved for urgent statements and for checks of the address. */
+/**
+ * `size` includes one connection that is reserved for urgent statements and for checks of the address. A connection is
+ * closed after `idleMs` without a statement.
+ */
 export const openPool = (
   address: DatabaseAddress,
   clock: Pick<Clock, "mono" | "timer">,
   size: number,
+  idleMs = defaultIdleMs,
 ): DatabasePool => {
   const connectMs = address.connectMs ?? defaultConnectMs;
-  const ordinary = openDriverPool(address, { max: size - 1 });
+  const ordinary = openDriverPool(address, { max: size - 1, idleTimeoutMillis: idleMs });
   let reservedSocket: DatabaseSocket | undefined;
   const reserved = openDriverPool(address, {
     max: 1,
+    idleTimeoutMillis: idleMs,
     stream: () => (reservedSocket = new DatabaseSocket()),
   });
   const sessions = new WeakMap<PoolClient, { pid: number | undefined; generation: number }>();
@@ -190,6 +198,16 @@ export const openPool = (
     close(await take(reserved));
   };
 
+  const closeAndWait = async (pool: Pool): Promise<void> => {
+    const client = await pool.connect();
+    const { stream } = client.connection;
+    const cancel = clock.timer(closeTimeoutMs, () => stream.destroy());
+    const closed = stream.closed ? undefined : new Promise((resolve) => stream.once("close", resolve));
+    close(client);
+    await closed;
+    cancel();
+  };
+
   return {
     connect: (isUrgent) =>
       take(isUrgent && ordinary.idleCount <= ordinary.waitingCount ? reserved : ordinary),
@@ -201,6 +219,13 @@ export const openPool = (
       close(client);
     },
     retire: () => void (generation += 1),
+    async closeUnused() {
+      await Promise.allSettled(
+        [ordinary, reserved].flatMap((pool) =>
+          Array.from({ length: pool.idleCount - pool.waitingCount }, () => closeAndWait(pool)),
+        ),
+      );
+    },
     checkAddress(maxAgeMs = addressIntervalMs) {
       if (elapsed(checkedAt, clock.mono()) < maxAgeMs || reserved.totalCount > reserved.idleCount) return;
       checkedAt = clock.mono();

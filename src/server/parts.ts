@@ -1,13 +1,16 @@
 /** Connects the coordinator and controller to their shared watches, token stores and boundaries. */
+import type { ResourceStates } from "../boundary/definition.ts";
 import { type DriverOverrides, startBoundaries } from "../boundary/registry.ts";
 import { makeController } from "../controller/resource/controller.ts";
 import type { StartChecks } from "../controller/task/start-facts.ts";
 import { makeCoordinator } from "../coordinator/coordinator.ts";
 import { makeLeaseCache } from "../coordinator/lease-cache.ts";
+import { makeResourceUse } from "../coordinator/resource-use.ts";
 import { makeResourceReader, makeStateReader } from "../coordinator/resources.ts";
 import { makeAuth } from "../coordinator/routes/auth.ts";
 import { makeTaskResources } from "../coordinator/routes/task-resource.ts";
 import { makePeerWaiters } from "../coordinator/waiting/peer-waiters.ts";
+import { makeReopeningPrompt } from "../coordinator/waiting/reopening.ts";
 import { makeWaiterStatus } from "../coordinator/waiting/waiter-status.ts";
 import { makeWaitingEvents } from "../coordinator/waiting/events.ts";
 import type { ResourceSpec } from "../core/resource.ts";
@@ -66,12 +69,18 @@ export const makeParts = (
         peers.update(resource);
         controller.changed(resource);
       },
+      leaseChanged: (lock, lease) => use.record(lock, lease),
       keyChanged: (lock, lease, change) => controller.keyChanged(lock, lease, change),
       inNamespace: (namespace) => certificates.changed(namespace),
       regressed: () => controller.regressed(),
     },
   );
   const { resources } = watches;
+  const use = makeResourceUse({ clock, cache, resources });
+  const states: ResourceStates = {
+    isActive: (resource) => use.isActive(resource),
+    isFailing: (resource) => controller.isBoundaryFailing(resource),
+  };
   const stores = makeStores(base, issuer, watches);
   const events = makeEventRecorder({ ...base, controller: "fenceline", instance: replica });
   const shared = {
@@ -84,6 +93,7 @@ export const makeParts = (
         ...base,
         issuer,
         namespace: config.namespace,
+        states,
         database: stores.central,
         transport: local === undefined ? base.transport : undefined,
         s3Endpoints: config.s3?.allowedEndpoints,
@@ -109,7 +119,10 @@ export const makeParts = (
     onWaiting: waiters.note,
     onWait: makeWaitingEvents({ events, resources }),
   });
-  const taskResources = makeTaskResources(reading);
+  const taskResources = makeTaskResources(
+    reading,
+    makeReopeningPrompt({ clock, waiters, hasWaiters: (resource) => coordinator.waiting(resource) > 0 }),
+  );
   const tasks = makeTasks({ ...base, events, resources: taskResources });
   const state = makeStateReader(source, { cache, clock, coordinator });
   return {

@@ -25,6 +25,8 @@ export interface WatchDeps extends RuntimeDeps {
 interface Listeners {
   /** A resource, its Lease or its sequence changed. */
   changed(resource: `${string}/${string}`): void;
+  /** The Lease of a resource or key changed. */
+  leaseChanged(lock: LockName, lease: LeaseView): void;
   /** The Lease of a key changed. */
   keyChanged(lock: LockName, lease: LeaseView, change: Change<LeaseObject>): void;
   /** There is a FencedResource in this namespace. */
@@ -67,6 +69,7 @@ export const makeWatches = (
         const stored = cache.watched(change);
         if (stored === undefined) return;
         const { lock, lease } = stored;
+        on.leaseChanged(lock, lease.view);
         if (lock.key === undefined) on.changed(keyOf(lock));
         else on.keyChanged(lock, lease.view, change);
       },

@@ -77,7 +77,7 @@ const resolveAccess = async (
   const at = deps.clock.mono();
   const cached = memory.cachedAccess(key, at);
   if (cached !== undefined) return cached;
-  const access = await deps.boundaries.find(resource, leaseUid, { fresh: true, signal });
+  const access = await deps.boundaries.find(resource, leaseUid, { fresh: true, background: true, signal });
   memory.recordAccess(key, access, at);
   return access;
 };

@@ -36,6 +36,8 @@ export interface Controller {
   keyChanged(lock: LockName, lease: LeaseView, change: Change<LeaseObject>): void;
   /** Triggers an immediate boundary check. Safe to call on a standby. */
   boundaryChanged(resource: `${string}/${string}`): void;
+  /** Whether the last check of the resource's boundary found it unusable. */
+  isBoundaryFailing(resource: `${string}/${string}`): boolean;
   /** The installation's database accepts writes again: sequences and boundaries in it may need reopening. */
   databaseRecovered(): void;
   /** Call on every replica when an API server restore is detected. */
@@ -126,6 +128,8 @@ export const makeController = (deps: ControllerDeps): Controller => {
       getMemory(key).boundary.requestCheck();
       queue?.add(key);
     },
+
+    isBoundaryFailing: (key) => typeof memories.get(key)?.boundary.lastCheck?.findings === "object",
 
     databaseRecovered() {
       for (const [key, memory] of memories) {

@@ -11,6 +11,7 @@ import { grantedToken, noHolder } from "../../core/lease.ts";
 import { messageOf } from "../../core/message.ts";
 import type { Observation } from "../../core/observation.ts";
 import type { ResourceSpec } from "../../core/resource.ts";
+import { elapsed, type MonoTime } from "../../core/time.ts";
 import { noToken, type Token } from "../../core/token.ts";
 import { heartbeatOf } from "../../kube/heartbeats.ts";
 import { keyOf, leaseRef, lockOfLease, readLease, type ResourceName } from "../../kube/leases.ts";
@@ -106,6 +107,7 @@ const readLiveKeys = async (
 /**
  * Reads the Leases after the marks. A token is committed before it becomes a mark, so one without a Lease has ended.
  * `attempted` has the marks from before a change of boundary that the last sweep tried to remove, and is updated.
+ * Returns true if the boundary had no marks.
  */
 const sweepMarks = async (
   deps: ControllerDeps,
@@ -113,12 +115,12 @@ const sweepMarks = async (
   attempted: Map<string, Token>,
   signal: AbortSignal,
   wait: ExternalWait,
-): Promise<void> => {
+): Promise<boolean> => {
   const { caches, boundaries } = deps;
   const own = cachedLease(caches, resource)?.view;
-  if (own === undefined) return;
-  const access = await boundaries.find(resource, own.uid, { signal });
-  if (access.kind !== "ready" || !bindsKeys(own, access.hash)) return;
+  if (own === undefined) return false;
+  const access = await boundaries.find(resource, own.uid, { background: true, signal });
+  if (access.kind !== "ready" || !bindsKeys(own, access.hash)) return false;
   const marks = withExternalWait(requireKeyMarks(recordedBoundary(access, own)), wait);
   const { namespace, name } = resource;
   const listed = await marks.list(signal);
@@ -131,14 +133,18 @@ const sweepMarks = async (
   );
   const previous = new Map(attempted);
   attempted.clear();
-  if (unwatched.length === 0) return;
+  if (unwatched.length === 0) return listed.length === 0;
   const live = await readLiveKeys(deps, resource, unwatched, listed.length - unwatched.length, signal);
   const ended = unwatched.filter(({ key }) => !live.has(key));
   await removeMarks(marks, ended, signal);
   for (const { key, token } of ended) if (token <= grantedToken(own)) attempted.set(key, token);
   const inUse = ended.filter(({ key, token }) => previous.get(key) === token);
   if (inUse.length > 0) await evictUnremoved(deps, resource, marks, inUse, signal, wait);
+  return false;
 };
+
+/** While a resource has no Leases, only a very late advance can create a mark. */
+const emptySweepIntervalMs = 300_000;
 
 const sweepIntervalMs = (idleSeconds = 0): number => Math.min(Math.max(idleSeconds * 250, 1_000), 15_000);
 
@@ -149,6 +155,8 @@ export const startKeyCleanup = (deps: ControllerDeps, signal: AbortSignal) => {
   const observed = new Map<string, Map<string, Observation>>();
   /** By resource, then by key. */
   const attemptedRemovals = new Map<string, Map<string, Token>>();
+  /** When each resource was last found without Leases and marks. A change of the resource or a key removes its entry. */
+  const emptyAt = new Map<string, MonoTime>();
 
   const findIdle = (name: ResourceName, resource: ResourceSpec | undefined) => {
     const label = resourceLabelValue(name.name);
@@ -171,6 +179,22 @@ export const startKeyCleanup = (deps: ControllerDeps, signal: AbortSignal) => {
     return found.idle;
   };
 
+  const sweepUnlessEmpty = async (resource: ResourceSpec, wait: ExternalWait): Promise<void> => {
+    const id = keyOf(resource);
+    const since = emptyAt.get(id);
+    if (since !== undefined && elapsed(since, clock.mono()) < emptySweepIntervalMs) return;
+    const attempted = attemptedRemovals.get(id) ?? new Map<string, Token>();
+    attemptedRemovals.set(id, attempted);
+    // Set first, so that a change during the sweep removes it.
+    emptyAt.set(id, clock.mono());
+    let isEmpty = false;
+    try {
+      isEmpty = (await sweepMarks(deps, resource, attempted, signal, wait)) && observed.get(id)?.size === 0;
+    } finally {
+      if (!isEmpty) emptyAt.delete(id);
+    }
+  };
+
   const reconcile = async (id: string, wait: ExternalWait): Promise<Reconciled> => {
     const [namespace = "", name = ""] = id.split("/");
     const object = caches.resources.get({ namespace, name });
@@ -185,9 +209,7 @@ export const startKeyCleanup = (deps: ControllerDeps, signal: AbortSignal) => {
         if (removed.outcome !== "ok" && removed.outcome !== "gone" && removed.outcome !== "conflict")
           throw new Error(removed.message);
       });
-      const attempted = attemptedRemovals.get(id) ?? new Map<string, Token>();
-      attemptedRemovals.set(id, attempted);
-      if (resource?.keys !== undefined) await sweepMarks(deps, resource, attempted, signal, wait);
+      if (resource?.keys !== undefined) await sweepUnlessEmpty(resource, wait);
     } catch (error) {
       // Not rethrown: the queue's backoff would let Leases accumulate while only the boundary is down.
       if (!signal.aborted) log.warn({ resource: id, error: messageOf(error) }, "failed to remove idle keys");
@@ -196,6 +218,7 @@ export const startKeyCleanup = (deps: ControllerDeps, signal: AbortSignal) => {
       return { requeueAfterMs: sweepIntervalMs(resource?.keys?.idleSeconds) };
     observed.delete(id);
     attemptedRemovals.delete(id);
+    emptyAt.delete(id);
     return {};
   };
 
@@ -212,6 +235,7 @@ export const startKeyCleanup = (deps: ControllerDeps, signal: AbortSignal) => {
   /** Sweeps the resource for as long as it has `spec.keys` or Leases of keys. */
   const track = (resource: ResourceName): void => {
     const id = keyOf(resource);
+    emptyAt.delete(id);
     if (observed.has(id)) return;
     observed.set(id, new Map());
     queue.add(id);

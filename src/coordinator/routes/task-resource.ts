@@ -4,6 +4,7 @@ import { recordedBoundary } from "../../boundary/access.ts";
 import type { Boundary } from "../../boundary/port.ts";
 import { findDefinition } from "../../boundary/registry.ts";
 import { type HolderId, holderId, renewal } from "../../core/lease.ts";
+import { stringField } from "../../core/unknown.ts";
 import { messageOf } from "../../core/message.ts";
 import type { ResourceSpec } from "../../core/resource.ts";
 import { type BoundaryActivity, noActivity } from "../../core/task-retry.ts";
@@ -55,8 +56,10 @@ const boundaryUnreachableError = (
 const mayHaveLedger = ({ boundary, lostFields }: ResourceSpec): boolean =>
   lostFields !== undefined || findDefinition(boundary.type)?.hasLedger === true;
 
+/** `onClosed` is called if a ledger cannot be read until the controller has reopened its boundary. */
 export const makeTaskResources = (
   deps: Pick<CoordinatorDeps, "leases" | "cache" | "log" | "resources" | "boundaries">,
+  onClosed?: (resource: ResourceName) => void,
 ): TaskResources => {
   /** Returns undefined if the resource has no boundary, and throws if its ledger may exist but cannot be read. */
   const findBoundary = async (lock: LockName, mustExist = false): Promise<Boundary | undefined> => {
@@ -95,6 +98,8 @@ export const makeTaskResources = (
     async activity(name, withCheckpoints, mustExist) {
       const boundary = await findBoundary(name, mustExist);
       const activity = await boundary?.taskActivity?.(name.key, withCheckpoints).catch((error: unknown) => {
+        if (stringField(error, "sqlstate") === "FNC07")
+          onClosed?.({ namespace: name.namespace, name: name.name });
         throw boundaryUnreachableError(name, messageOf(error));
       });
       return activity ?? noActivity;

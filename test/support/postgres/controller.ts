@@ -26,7 +26,7 @@ export const eventually = { timeout: 60_000 };
 
 /** Timers of more than 10 s do not fire during a test, so recovery cannot rely on a periodic resync. */
 const stretch = (ms: number): number => (ms > 10_000 ? 3_600_000 : ms);
-const clock: Clock = {
+export const clock: Clock = {
   ...systemClock,
   timer: (ms, run) => systemClock.timer(stretch(ms), run),
   sleep: (ms, signal) => systemClock.sleep(stretch(ms), signal),

@@ -1,0 +1,54 @@
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { makeIdleQueue } from "../../../../src/boundary/postgres/idle-queue.ts";
+import { makeFakeClock, settle } from "../../../support/clock.ts";
+
+const statement = { text: "select", row: z.unknown() };
+
+/** Records where each statement starts. No statement gets a response. */
+const makeSilentServer = (resources = 1) => {
+  const clock = makeFakeClock();
+  const queue = makeIdleQueue(clock, () => resources);
+  const started: string[] = [];
+  const pool = (name: string) => ({
+    run: () => new Promise<never>(() => void started.push(name)),
+    closeUnused: async () => {},
+  });
+  const login = (name: string) => {
+    const pools = { active: pool(`${name} active`), idle: pool(name) };
+    return (isActive = () => false) => void queue.open(pools, isActive).run(statement);
+  };
+  return { clock, queue, started, login };
+};
+
+test.for([
+  [50, 3],
+  [200, 10],
+] as const)("%i resources run %i turns at a time", async ([resources, turns]) => {
+  const { started, login } = makeSilentServer(resources);
+  for (let index = 0; index < resources; index += 1) login(`job${index}`)();
+  await settle();
+  expect(started).toHaveLength(turns);
+});
+
+test("100 resources whose database does not respond delay another by one second", async () => {
+  const { clock, started, login } = makeSilentServer(101);
+  const silent = login("silent");
+  for (let index = 0; index < 100; index += 1) silent();
+  login("healthy")();
+  await clock.advance(999);
+  expect(started).not.toContain("healthy");
+  await clock.advance(1);
+  expect(started).toContain("healthy");
+});
+
+test("a resource that becomes active leaves the queue", async () => {
+  const { queue, started, login } = makeSilentServer();
+  for (const name of ["a", "b", "c", "d"]) login(name)();
+  let isActive = false;
+  login("orders")(() => isActive);
+  isActive = true;
+  queue.promote();
+  await settle();
+  expect(started.toSorted()).toEqual(["a", "b", "c", "orders active"]);
+});
