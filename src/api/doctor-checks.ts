@@ -226,6 +226,12 @@ export const checks = {
     reads: "the guard's version and settings, default isolation levels",
     when: "database",
   },
+  FL033: {
+    group: "Resources",
+    title: "the controller's connections cannot fill the database server",
+    reads: "`max_connections`, the login roles in `fenceline_issuer`, the controller's Deployment",
+    when: "database",
+  },
 } as const satisfies Record<`FL${string}`, CheckText>;
 
 export type CheckCode = keyof typeof checks;

@@ -33,3 +33,12 @@ export const timeline: Statement<{ value: string }> = {
   text: "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) as value",
   row,
 };
+
+/** `issuers` counts the login roles, other than superusers, that a controller can use. PostgreSQL 16 added a reserve. */
+export const connectionLimits: Statement<{ max: number; reserved: number; issuers: number }> = {
+  text: `select current_setting('max_connections')::int as max,
+    current_setting('superuser_reserved_connections')::int + coalesce(current_setting('reserved_connections', true)::int, 0) as reserved,
+    (select count(*)::int from pg_roles r where r.rolcanlogin and not r.rolsuper
+      and pg_has_role(r.oid, to_regrole('fenceline_issuer')::oid, 'USAGE')) as issuers`,
+  row: z.object({ max: z.int(), reserved: z.int(), issuers: z.int() }),
+};

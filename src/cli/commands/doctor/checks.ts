@@ -26,6 +26,7 @@ import {
   serviceAccountKind,
 } from "./cluster.ts";
 import { endpointSliceKind, serviceKind } from "../../connect/service-kinds.ts";
+import { checkConnections } from "./connections.ts";
 import { readTableLogins } from "./database-roles.ts";
 import { checkMultiXacts } from "./multixacts.ts";
 import { checkFields } from "./fields.ts";
@@ -89,6 +90,13 @@ const missing = async (
 ): Promise<Permission[]> => {
   const allowed = await Promise.all(permissions.map((permission) => cluster.may(account, permission)));
   return permissions.filter((_, at) => allowed[at] !== true);
+};
+
+/** Returns 1 if the controller does not run as its Deployment, which FL007 reports. */
+const countReplicas = async ({ client, installation }: Cluster): Promise<number> => {
+  const { namespace } = await installation();
+  const deployment = await client.get(deploymentKind, { namespace, name: systemService });
+  return deployment.outcome === "found" ? deployment.object.spec.replicas : 1;
 };
 
 const decode = (text: string | undefined): string => Buffer.from(text ?? "", "base64").toString();
@@ -260,6 +268,16 @@ const checkRunners: Record<CheckCode, CheckRunner> = {
   FL031: checkWaitingPods,
   FL032: async (_, { inDatabase }, describe) =>
     (await inDatabase?.((database) => checkMultiXacts(database, describe))) ?? [],
+
+  async FL033(cluster, { inDatabase, local }, describe) {
+    const replicas = local ? 1 : await countReplicas(cluster);
+    const resources = (await cluster.resources()).filter(
+      ({ spec }) => spec.boundary.type === "PostgreSQL",
+    ).length;
+    return (
+      (await inDatabase?.((database) => checkConnections(database, { replicas, resources }, describe))) ?? []
+    );
+  },
 };
 
 export interface CheckReport {
