@@ -133,10 +133,12 @@ const causes: Record<Exclude<AlertName, "FencelineMetricsMissing">, () => Promis
     for (let write = 0; write < 12; write += 1) expect(await world.write(guarded, "1", "late")).toBe("FNC01");
   },
   async FencelineBoundaryClosed() {
-    const { resource } = await world.guarded();
+    const { resource, namespace } = await world.guarded();
     // Prevent the controller from reopening the boundary.
     await world.sql("revoke execute on function fenceline.reopen from fenceline_issuer");
     await world.sql("update fenceline.mark set home = 'another server' where resource = $1", [resource]);
+    // An idle resource is not polled.
+    await (await world.caller(namespace)).acquire(resource);
   },
   async FencelineCertificateExpires() {
     others.push(
