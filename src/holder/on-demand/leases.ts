@@ -41,6 +41,8 @@ interface LockRequestOptions {
   label: string;
   /** From the caller's `traceparent`. */
   traceId?: string | undefined;
+  /** Called once per cause when something other than a holder delays a lock. */
+  onTrouble?: ((lock: LockRef, trouble: string) => void) | undefined;
   signal: AbortSignal | undefined;
 }
 
@@ -146,7 +148,7 @@ const waitForRelease = async ({ releasing, clock }: Pool, { resource, key }: Loc
 const waitForGrant = async (
   pool: Pool,
   lock: LockRef,
-  { label, traceId, waitMs, signal }: LockRequestOptions,
+  { label, traceId, waitMs, onTrouble, signal }: LockRequestOptions,
 ): Promise<HeldLease> => {
   let isAdmitted: boolean | undefined;
   const admitWaiter = (): boolean => {
@@ -156,7 +158,14 @@ const waitForGrant = async (
   };
   const contactMs = waitMs === undefined ? undefined : Math.max(waitMs, transientRetryMs);
   const holding = pool.holder.hold({ ...lock, label, traceId, waitMs, contactMs, admitWaiter }, signal);
+  let reported: string | undefined;
+  const unsubscribe = holding.subscribe(({ state, trouble }) => {
+    if (state !== "waiting" || trouble === undefined || trouble === reported) return;
+    reported = trouble;
+    onTrouble?.(lock, trouble);
+  });
   const end = await holding.granted;
+  unsubscribe();
   if (isAdmitted) pool.waiterCount -= 1;
   if (end.kind === "granted") return { ...lock, traceId, ...trackLease(pool, holding, end) };
   await releaseOnce(pool, holding);

@@ -2,21 +2,23 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { locksPath } from "../../api/config/agent.ts";
 import { parseTraceId } from "../../api/http/headers.ts";
+import { describeLock } from "../../core/lock-key.ts";
 import { errorOf } from "../../core/message.ts";
 import { elapsed } from "../../core/time.ts";
 import type { RuntimeDeps } from "../../runtime/deps.ts";
 import type { HttpClient } from "../../runtime/http/client.ts";
-import { sendProblem } from "../../runtime/http/responses.ts";
+import { sendProblem, toProblemBody } from "../../runtime/http/responses.ts";
 import { transientRetryMs } from "../backoff.ts";
 import { makeCoordinatorClient } from "../client.ts";
 import { browserDenial, isFromBrowser } from "../gateway-endpoint.ts";
+import type { LockRef } from "../lock-order.ts";
 import { readJson } from "./body.ts";
 import { confirmHeld, makeLeasePool } from "./leases.ts";
 import { listenForLocks } from "./listener.ts";
 import { type GatewayAccess, lockRoutes, makeGatewayRoute } from "./lock-routes.ts";
 import { LockProblem } from "./problem.ts";
 import { type LockScope, readLockRequest } from "./request.ts";
-import { type LockSession, startSession } from "./session.ts";
+import { type LockSession, startSession, writeLine } from "./session.ts";
 import { type LockTask, makePrepareTask } from "./task.ts";
 
 export interface LockServerDeps extends RuntimeDeps {
@@ -49,6 +51,15 @@ const readClientName = ({ headers }: IncomingMessage): string => {
   );
 };
 
+/** A caller must ask for these lines, because released clients take the first line of a 200 for the grant. */
+const makeProgressReporter = (request: IncomingMessage, response: ServerResponse) =>
+  request.headers["fenceline-progress"] === "true"
+    ? ({ resource, key }: LockRef, trouble: string): void => {
+        const message = `${describeLock(resource, key)} is not granted yet, retrying: ${trouble}`;
+        if (!response.writableNeedDrain) writeLine(response, { state: "waiting", resource, key, message });
+      }
+    : undefined;
+
 const lockPathPattern = /^\/([\da-f-]{36})\/(?:gateway\/(\d{1,2})([/?].*)?|([a-z]+))$/;
 
 /** @throws Error if the port cannot be bound. */
@@ -79,6 +90,7 @@ export const serveLocks = async (deps: LockServerDeps): Promise<LockServer> => {
       waitMs: leftMs(),
       label: deps.label ?? client,
       traceId: parseTraceId(request.headers["traceparent"]),
+      onTrouble: makeProgressReporter(request, response),
       signal,
     });
     const id = random.uuid();
@@ -117,6 +129,11 @@ export const serveLocks = async (deps: LockServerDeps): Promise<LockServer> => {
     pending.set(gone, granted);
     try {
       await granted;
+    } catch (error) {
+      if (!(error instanceof LockProblem && response.headersSent)) throw error;
+      // A progress line has already sent the status.
+      writeLine(response, toProblemBody(error.code, { ...error.members, detail: error.message }));
+      response.end();
     } finally {
       pending.delete(gone);
       response.off("close", abort);

@@ -68,6 +68,18 @@ const worstOf = (ends: readonly ReleaseEnd[]): ReleaseEnd =>
   ends.find((end) => end.kind === "gone" && end.reason !== "released") ??
   ends.find((end) => end.kind === "unknown") ?? { kind: "released" };
 
+/** The first line also sends the headers. */
+export const writeLine = (response: ServerResponse, line: object): void => {
+  const text = `${JSON.stringify(line)}\n`;
+  if (!response.headersSent)
+    response.writeHead(200, {
+      "content-type": "application/x-ndjson",
+      "cache-control": "no-store",
+      connection: "close",
+    });
+  response.write(text);
+};
+
 /** Sends the grant, and then each change of state. */
 export const startSession = (deps: SessionDeps): LockSession => {
   const { url, leases, task, response, clock } = deps;
@@ -120,7 +132,7 @@ export const startSession = (deps: SessionDeps): LockSession => {
     // Lines for a caller that does not read must not accumulate.
     if (last !== undefined || response.writableNeedDrain || (now.state === reported && !repeat)) return;
     reported = now.state;
-    response.write(`${JSON.stringify(now)}\n`);
+    writeLine(response, now);
   };
 
   const beat = (): void => {
@@ -137,13 +149,7 @@ export const startSession = (deps: SessionDeps): LockSession => {
     return maxMs;
   };
 
-  const grantLine = `${JSON.stringify(describeGrant(deps))}\n`;
-  response.writeHead(200, {
-    "content-type": "application/x-ndjson",
-    "cache-control": "no-store",
-    connection: "close",
-  });
-  response.write(grantLine);
+  writeLine(response, describeGrant(deps));
   let cancelHeartbeat = clock.timer(heartbeatMs, beat);
   extend(deps.maxMs);
   for (const { holding } of leases) holding.subscribe(() => report(false));

@@ -36,13 +36,14 @@ final class AgentCall implements AutoCloseable {
     }
   }
 
-  /** Returns the first JSON line of the response, or throws its problem. A zero timeout means no limit. */
+  /** Logs progress lines, and returns the next line or throws its problem. A zero timeout means no limit. */
   Map<?, ?> post(URI url, Map<String, ?> body, Duration timeout) throws IOException {
     var json = JsonWriter.write(body);
     var request = String.join("\r\n",
         "POST " + url.getRawPath() + " HTTP/1.0",
         "Host: " + url.getRawAuthority(),
         "Fenceline-Client: java",
+        "Fenceline-Progress: true",
         "Content-Type: application/json",
         "Content-Length: " + json.getBytes(UTF_8).length,
         "",
@@ -57,7 +58,11 @@ final class AgentCall implements AutoCloseable {
       header = readLine();
     }
     var first = readObject();
-    if (status.matches("HTTP/\\S+ 200\\b.*")) {
+    while ("waiting".equals(first.get("state"))) {
+      System.getLogger("dev.fenceline").log(Level.WARNING, String.valueOf(first.get("message")));
+      first = readObject();
+    }
+    if (status.matches("HTTP/\\S+ 200\\b.*") && !first.containsKey("code")) {
       return first;
     }
     var code = String.valueOf(first.get("code"));
