@@ -87,11 +87,13 @@ const runOnTable = (transaction: GuardTransaction, table: TableName, statement: 
     throw databaseError(error, `${transaction.where}: table ${tableText(table)}`, true);
   });
 
+class MissingTable extends DatabaseError {}
+
 /** @throws DatabaseError if the table does not exist. */
 export const requireTable = async (database: Pick<Database, "run" | "where">, table: TableName) => {
   const [found] = await database.run(describeTable(table));
   if (found !== undefined) return found;
-  throw new DatabaseError(
+  throw new MissingTable(
     "rejected",
     `table ${tableText(table)} does not exist in ${database.where}: create it, or correct its name`,
   );
@@ -240,6 +242,9 @@ export const installGuard = async (
     return { outcome: "ok" };
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
+    if (error instanceof MissingTable)
+      operation =
+        "; to guard no table, use fenced transactions: set transactionRoles in the spec, or run fenceline dev --transactions";
     const suffix = error instanceof AdministratorNeeded ? `: ${error.statements.join("; ")}` : operation;
     return { outcome: "failed", message: error.message + suffix };
   }
