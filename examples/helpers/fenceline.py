@@ -6,6 +6,7 @@ This module imports only the standard library, so that it also works as a copied
 
 import asyncio
 import json
+import logging
 import os
 import socket
 import time
@@ -63,7 +64,7 @@ if hasattr(os, "register_at_fork"):
 def _send(url: str, body: object) -> socket.socket:
     """Sends a POST, or a GET if `body` is None. Unlike urllib, http.client ignores proxy settings."""
     method, content = ("GET", None) if body is None else ("POST", json.dumps(body))
-    headers = {"Fenceline-Client": "python", "Content-Type": "application/json"}
+    headers = {"Fenceline-Client": "python", "Fenceline-Progress": "true", "Content-Type": "application/json"}
     with closing(HTTPConnection(urlsplit(url).netloc, timeout=READ_TIMEOUT)) as connection:
         connection.request(method, urlsplit(url).path, content, headers)
         stream: socket.socket = connection.sock.dup()
@@ -220,12 +221,14 @@ class Lock:
     def _read(self) -> None:
         line: dict[str, Any] = {}
         with suppress(OSError, HTTPException, ValueError), HTTPResponse(self._socket) as response:
-            self._socket.settimeout(None)  # No lines arrive during the wait for a grant.
+            self._socket.settimeout(None)  # The wait for a grant has no regular lines.
             response.begin()
-            self._socket.settimeout(READ_TIMEOUT)
             for line in map(json.loads, response):
                 self.is_held = line.get("state") == "held" and not (self._rejection or self._is_released)
-                if line.get("state") == "held" and not self._grant:
+                if line.get("state") == "waiting":
+                    logging.getLogger("fenceline").warning("%s", line["message"])
+                elif line.get("state") == "held" and not self._grant:
+                    self._socket.settimeout(READ_TIMEOUT)
                     self._grant, self._granted_at = line, time.monotonic()
                     self.granted.set_result(None)
         self.is_held = False

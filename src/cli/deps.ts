@@ -23,6 +23,7 @@ export interface DevFlags {
   lease: string;
   databaseUrlFile?: string;
   postgres?: boolean;
+  transactions?: boolean;
   output?: string;
 }
 

@@ -6,7 +6,7 @@ import type { DatabaseLogin } from "../api/config/database-login.ts";
 import { systemNamespace } from "../api/names.ts";
 import type { RunningDriver } from "../boundary/definition.ts";
 import { guardTables, unguardTables } from "../boundary/postgres/install.ts";
-import { completePolicy } from "../boundary/postgres/policy.ts";
+import { completePolicy, readTransactionRoles } from "../boundary/postgres/policy.ts";
 import { messageOf } from "../core/message.ts";
 import { readCredential } from "../kube/database-login.ts";
 import { keyOf } from "../kube/leases.ts";
@@ -174,7 +174,7 @@ export const makeCleanup = (deps: {
     const isShared = sql`exists (select from fenceline.guarded g join pg_class c on c.oid = g.relid)
       or exists (select from fenceline.mark where issuer <> ${issuer})
       or exists (select from fenceline.sequence where issuer <> ${issuer})`;
-    if (await holds(database, isShared)) return false;
+    if ((await holds(database, isShared)) || (await readTransactionRoles(database)).length > 0) return false;
     return removeSchema(database, { keepRoles }).catch((error: unknown) => {
       if (!(error instanceof SchemaError)) throw error;
       warn(error.message);
@@ -233,7 +233,9 @@ export const makeCleanup = (deps: {
       for (const [where, entry] of [...recorded].toReversed())
         await restore(where, entry).catch((error: unknown) => {
           const unguard =
-            entry.guards.size > 0 ? "; unguard this run's tables with fenceline guard remove --table" : "";
+            entry.guards.size > 0
+              ? "; undo this run's guards with fenceline guard remove --table, or guard install --no-transaction-role"
+              : "";
           failures.push(`${messageOf(error)}${unguard}. ${manualRelease}`);
         });
       if (failures.length > 0) throw new Error(`database cleanup failed: ${failures.join("; ")}`);

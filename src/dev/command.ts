@@ -4,6 +4,7 @@ import path from "node:path";
 import { readProfiles } from "../server/config.ts";
 import type { FencedResource } from "../api/crds/fenced-resource.ts";
 import { paths } from "../api/http/leases.ts";
+import { guaranteeMeaning } from "../api/names.ts";
 import { type CliDeps, devDefaults, type DevFlags } from "../cli/deps.ts";
 import { CliError } from "../cli/errors.ts";
 import { columns, type Paint, paintFor, printable } from "../cli/output/text.ts";
@@ -31,6 +32,16 @@ const parseInteger = (flag: string, text: string, min: number, max: number): num
   throw new CliError("usage", `${flag} ${text}: expected an integer from ${min} to ${max}`);
 };
 
+const checkTransactionsFlag = ({ postgres, databaseUrlFile, keyColumn }: DevFlags): void => {
+  if (postgres !== true && databaseUrlFile === undefined)
+    throw new CliError("usage", "--transactions requires a database: add --postgres or --database-url-file");
+  if (keyColumn !== undefined)
+    throw new CliError(
+      "usage",
+      "--transactions guards no table, and its keys need no column: remove --key-column",
+    );
+};
+
 const loadManifests = (flags: DevFlags, writeText: (text: string) => void) =>
   (flags.file ?? []).flatMap((file) => {
     const { taken, skipped: left } = readManifests(file, flags);
@@ -42,6 +53,8 @@ interface BannerParts {
   folder: string;
   keep: string | undefined;
   postgres: Postgres | undefined;
+  /** Undeclared resources get fenced transactions. */
+  transactions: boolean;
   /** The resource of the example commands, if a manifest declares one. */
   declared: FencedResource | undefined;
   paint: Paint;
@@ -67,7 +80,17 @@ const suggestTables = (urlFile: string, declared: FencedResource | undefined): s
 
 const banner = (
   { found: dev, locksUrl, services, external }: Pick<Dev, "found" | "locksUrl" | "services" | "external">,
-  { folder: directory, keep, postgres, declared, paint, command, elsewhere, namesCluster }: BannerParts,
+  {
+    folder: directory,
+    keep,
+    postgres,
+    transactions,
+    declared,
+    paint,
+    command,
+    elsewhere,
+    namesCluster,
+  }: BannerParts,
 ): string => {
   const hasVolatileLedger = services.length > 0 && dev.databaseUrlFile === undefined;
   const persistence =
@@ -89,6 +112,7 @@ const banner = (
     ...(dev.adminDatabaseUrlFile === undefined
       ? []
       : [["admin URL", `${dev.adminDatabaseUrlFile} (to change guarded tables; not for workers)`]]),
+    ...(transactions ? [["fenced transactions", guaranteeMeaning.Transactional]] : []),
     ...(postgres === undefined ? [] : [["PostgreSQL", postgres.name]]),
     ["files", directory],
   ];
@@ -105,7 +129,9 @@ const banner = (
   const commands = [
     ...(elsewhere ? [`export FENCELINE_DEV=${shellWord(directory)}`] : []),
     ...(namesCluster ? ["unset KUBECONFIG   # otherwise commands use that cluster"] : []),
-    ...(databaseUrlFile === undefined ? [] : suggestTables(databaseUrlFile, declared)),
+    ...(databaseUrlFile === undefined || (transactions && declared === undefined)
+      ? []
+      : suggestTables(databaseUrlFile, declared)),
     hold("alice"),
     hold("bob"),
     `${command} dev pause alice   # bob takes over, and further writes by alice are rejected`,
@@ -169,6 +195,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
   if (output !== undefined && !json) throw new CliError("usage", `-o ${output}: only json is supported`);
   if (databaseUrlFile !== undefined && flags.postgres === true)
     throw new CliError("usage", "use either --postgres or --database-url-file");
+  if (flags.transactions) checkTransactionsFlag(flags);
   const port = parseInteger("--port", flags.port, 0, 65_535);
   const leaseSeconds = parseInteger("--lease", flags.lease, 3, 3600);
   const directory = devDirectory(env);
@@ -208,7 +235,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
         : undefined;
     if (postgres !== undefined) {
       cleanup.defer(() => postgres.stop());
-      database = await prepareDatabase(postgres, clock);
+      database = await prepareDatabase(postgres, clock, flags);
     }
     interrupted.signal.throwIfAborted();
     const options = {
@@ -216,6 +243,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
       port,
       leaseSeconds,
       keyColumn: flags.keyColumn,
+      transactions: flags.transactions,
       namespace: flags.namespace,
       keep,
       database,
@@ -247,6 +275,7 @@ export const runDev = async (flags: DevFlags, deps: DevDeps): Promise<void> => {
           folder: directory,
           keep,
           postgres,
+          transactions: flags.transactions === true,
           declared: dev.resources.find(({ metadata }) => keyOf(metadata) === example),
           paint,
           command,

@@ -12,14 +12,15 @@ import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import type { Draft, Kind, KubeClient, KubeObject, WriteResult } from "../kube/types.ts";
 import { problemError } from "../runtime/problem-error.ts";
 import { checkRules, type DevRule, resourceRules, taskRules } from "./crd-rules.ts";
-import { renderLoginSecret } from "./database.ts";
+import { type DevDatabase, renderLoginSecret } from "./database.ts";
 import { fieldError, type Manifest } from "./manifests.ts";
-import { buildUndeclaredSpec, notReady, type UndeclaredSettings } from "./undeclared.ts";
+import { adaptToEmbedded } from "./transactions.ts";
+import { buildUndeclaredSpec, notReady, undeclaredSecret, type UndeclaredSettings } from "./undeclared.ts";
 import { messageOf } from "../core/message.ts";
 
 export interface DevResources {
-  /** Updates Secrets restored by `--keep`, which still contain the previous run's database URL. */
-  refreshLogins(): Promise<void>;
+  /** Continues with the resources that `--keep` restored. Their Secrets still contain the previous run's database URL. */
+  resume(): Promise<void>;
   ensureNamespace(name: string): Promise<void>;
   /** Creates an undeclared resource and waits until it is ready. @throws ProblemError if it has no status yet. */
   ensure(resource: LockName): Promise<void>;
@@ -97,6 +98,8 @@ const encode = (stringData: Record<string, string>): Record<string, string> =>
 export const makeDevResources = (
   deps: UndeclaredSettings & {
     client: KubeClient;
+    /** The default database, if `--postgres` started it. */
+    embedded?: DevDatabase | undefined;
     profiles?: CustomProfiles;
     /** Receives each error that a cluster would report for an accepted object. */
     warn?: ((text: string) => void) | undefined;
@@ -162,6 +165,8 @@ export const makeDevResources = (
     const { postgresql } = spec.boundary;
     if (postgresql !== undefined) {
       const isOwnLogin = await ensureLogin(namespace, postgresql.secretRef);
+      if (isOwnLogin && deps.embedded !== undefined)
+        Object.assign(postgresql, await adaptToEmbedded(postgresql, deps.embedded, clock));
       // This login also installs the guards of undeclared resources.
       if (postgresql.manage && isOwnLogin) postgresql.adminSecretRef ??= postgresql.secretRef;
       if (postgresql.adminSecretRef !== undefined) await ensureLogin(namespace, postgresql.adminSecretRef);
@@ -215,14 +220,15 @@ export const makeDevResources = (
   /** The first request for each undeclared resource that has not been seen ready. */
   const provisional = new Map<string, LockName>();
 
-  /** The table's name may have become clear since the first request. */
+  /** The table's name may have become clear since the first request, or `--transactions` may have been added. */
   const chooseAgain = async ({ metadata, spec }: FencedResource): Promise<void> => {
     const first = provisional.get(keyOf(metadata));
     if (first === undefined) return;
-    const { tables } = (await buildUndeclaredSpec(deps, first)).boundary.postgresql;
-    if (tables[0]?.name === spec.boundary.postgresql?.tables?.[0]?.name) return;
-    const patch = { spec: { boundary: { postgresql: { tables } } } };
-    check(await client.patch(fencedResourceKind, first, patch), `FencedResource ${keyOf(first)}`);
+    const chosen = await buildUndeclaredSpec(deps, first);
+    if (chosen.boundary.postgresql.tables?.[0]?.name === spec.boundary.postgresql?.tables?.[0]?.name) return;
+    await applyResource(first, { spec: chosen });
+    // Until then, the status reports the failure of the earlier choice.
+    await waitForFirstStatus(first);
   };
 
   const ensureResource = async (resource: LockName): Promise<void> => {
@@ -253,10 +259,15 @@ export const makeDevResources = (
     ensure,
     ensureNamespace,
 
-    async refreshLogins() {
+    async resume() {
       const { items } = await client.list(fencedResourceKind, {});
-      for (const { metadata, spec } of items) {
+      for (const resource of items) {
+        const { metadata, spec } = resource;
         const { secretRef, adminSecretRef } = spec.boundary.postgresql ?? {};
+        // The choice depends only on whether there is a key.
+        const first = { namespace: metadata.namespace, name: metadata.name, key: spec.keys && "any" };
+        if (secretRef?.name === undeclaredSecret && isUnguarded(resource))
+          provisional.set(keyOf(first), first);
         for (const ref of [secretRef, adminSecretRef])
           if (ref !== undefined) await ensureLogin(metadata.namespace, ref);
       }
@@ -283,6 +294,7 @@ export const makeDevResources = (
       const { kind, metadata } = manifest;
       await ensureNamespace(metadata.namespace);
       if (kind === "Secret") return applySecret(manifest);
+      if (kind === "FencedResource") provisional.delete(keyOf(metadata));
       try {
         await (kind === "FencedTask" ? applyTask : applyResource)(metadata, manifest);
         const { annotations } = metadata;

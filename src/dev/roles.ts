@@ -113,6 +113,10 @@ const allowMigrations = `do $do$ declare statement text; begin
       where nspowner = 'developer'::regrole
   loop execute statement; end loop;
   ${defineLoan};
+end $do$`;
+
+const createLoanTriggers = `do $do$ begin
+  if exists (select from pg_event_trigger where evtname = 'fenceline_dev_start') then return; end if;
   ${["start", "end"]
     .map(
       (event) => `create event trigger fenceline_dev_${event} on ddl_command_${event}
@@ -153,7 +157,10 @@ const transferOwnership = (database: Database): Promise<void> =>
       await session("begin isolation level read committed");
       await withLocks(session, { where: database.where, timeoutMs: limits.lockMs }, async (take) => {
         const tables = `select c.oid::regclass::text as name from (${guardedTables}) c where ${needsTransfer}`;
-        for (const { name } of await session(tables)) await take(tableLock(String(name), "access exclusive"));
+        const found = await session(tables);
+        for (const { name } of found) await take(tableLock(String(name), "access exclusive"));
+        // With --transactions, they do not exist until the first table is guarded.
+        if (found.length > 0) await session(createLoanTriggers);
         await session(transferGuarded);
       });
       await session("commit");
@@ -161,10 +168,14 @@ const transferOwnership = (database: Database): Promise<void> =>
     { withinMs: limits.withinMs },
   );
 
-/** Installs the guard's schema and sets up `developer`. @throws DatabaseError */
-export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDatabase> =>
+/** Installs the guard's schema and sets up the roles. With `transactions`, it adds no event trigger. @throws DatabaseError */
+export const prepareDatabase = (
+  { url }: Postgres,
+  clock: Clock,
+  { transactions = false } = {},
+): Promise<DevDatabase> =>
   withLogin({ url }, clock, async (database, address) => {
-    await migrate(database);
+    await migrate(database, undefined, undefined, { ddlGuard: transactions && "skip" });
     const marked = await run(
       database,
       sql`select where shobj_description(to_regrole('developer'), 'pg_authid') = ${setupMarker}`,
@@ -182,6 +193,7 @@ export const prepareDatabase = ({ url }: Postgres, clock: Clock): Promise<DevDat
       await run(database, `${restrictRole}; ${sql`comment on role developer is ${setupMarker}`}`);
     }
     await run(database, allowMigrations);
+    if (!transactions) await run(database, createLoanTriggers);
     // Stable across runs, and does not reveal the superuser's password.
     const password = createHash("sha256").update(`developer:${address.password}`).digest("hex").slice(0, 32);
     await run(database, sql`alter role developer password ${password}`);

@@ -36,6 +36,7 @@ import { makeDevResources } from "./resources.ts";
 import { withOwnershipTransfer } from "./roles.ts";
 import { addDevRoutes } from "./routes.ts";
 import { makeScratch, type Scratch } from "./scratch.ts";
+import { readWorkerRole } from "./transactions.ts";
 
 export interface DevServerOptions {
   /** Directory for the connection files. */
@@ -48,6 +49,8 @@ export interface DevServerOptions {
   namespace?: string | undefined;
   /** Key column of keyed resources created on first use. */
   keyColumn?: string | undefined;
+  /** Gives resources created on first use fenced transactions instead of a guarded table. Requires `database`. */
+  transactions?: boolean | undefined;
   /** Directory in which state persists across runs. */
   keep?: string | undefined;
   /** Guarded wherever the manifests supply no Secret. */
@@ -170,20 +173,24 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
   for (const verb of verbs) api.reviews.allow(user, verb, "*");
 
   const client = makeKubeClient(api.transport({ name: user }));
+  const own = options.database;
+  const database = own?.login;
   const resources = makeDevResources({
     client,
     clock,
     leaseSeconds,
-    database: options.database?.login,
+    database,
+    embedded: own?.embedded && own,
+    transactionRole: own && options.transactions ? await readWorkerRole(own, clock) : undefined,
     keyColumn: options.keyColumn,
     // Another database may be behind a pooler that rejects connection options.
-    connectionTokens: options.database?.embedded === true,
+    connectionTokens: own?.embedded === true,
     profiles: options.profiles ?? {},
     warn: options.onWarning,
   });
   for (const name of ["kube-system", systemNamespace, "default"]) await resources.ensureNamespace(name);
 
-  await resources.refreshLogins();
+  await resources.resume();
 
   // Apply Secrets before the resources that reference them.
   const inOrder = (options.manifests ?? []).toSorted((a, b) => b.kind.localeCompare(a.kind));
@@ -195,8 +202,6 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
       boundary.gateway === undefined ? [] : [[keyOf(metadata), boundary.gateway] as const],
     ),
   );
-  const own = options.database;
-  const database = own?.login;
   const uses = await Promise.all(
     items.map(({ metadata, spec }) => listDatabaseUses(client, metadata.namespace, spec.boundary)),
   );

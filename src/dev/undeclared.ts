@@ -1,5 +1,6 @@
 /** Chooses the spec of a resource that no manifest declares. */
 import type { DatabaseLogin } from "../api/config/database-login.ts";
+import { completePolicy } from "../boundary/postgres/policy.ts";
 import { keyOf, type LockName, type ResourceName } from "../kube/leases.ts";
 import type { Database } from "../postgres/database.ts";
 import { DatabaseError } from "../postgres/errors.ts";
@@ -16,7 +17,12 @@ export interface UndeclaredSettings {
   database: DatabaseLogin | undefined;
   keyColumn?: string | undefined;
   connectionTokens?: boolean;
+  /** The workers' role, if `--transactions` selects fenced transactions instead of a guarded table. */
+  transactionRole?: string | undefined;
 }
+
+/** The Secret that every undeclared resource references. */
+export const undeclaredSecret = "fenceline-dev-database";
 
 /** PostgreSQL truncates longer identifiers in the same way. */
 const maxTableNameLength = 63;
@@ -44,29 +50,40 @@ const chooseTable = async (settings: UndeclaredSettings, resource: ResourceName)
   return (await inspect(settings, resource, (one) => hasTable(one, exact))) ? exact : snakeCase;
 };
 
-/** The guard of an undeclared resource: the one that it has, or else a new one on the table of the same name. */
+/** Prefers the resource's existing tables, then fenced transactions, and then the table of the same name. */
 const chooseGuard = async (settings: UndeclaredSettings, resource: LockName): Promise<GuardSettings> => {
-  const { keyColumn = "id", connectionTokens = false } = settings;
+  const { keyColumn = "id", connectionTokens = false, transactionRole } = settings;
   const existing = await inspect(settings, resource, (one) => readGuard(one, keyOf(resource)));
   if (existing !== undefined && existing.tables.length > 0) return existing;
+  const defaults = { mode: "Hold", advance: "OnGrant" } as const;
+  const transactionRoles = [
+    ...(existing?.transactionRoles ?? []),
+    ...(transactionRole ? [transactionRole] : []),
+  ];
+  if (transactionRoles.length > 0)
+    return {
+      ...defaults,
+      ...completePolicy({ transactionRoles }),
+      mode: existing?.mode ?? "Hold",
+      tables: [],
+    };
   const name = await chooseTable(settings, resource);
   const tables = [{ schema: "public", name, keyColumn: resource.key === undefined ? null : keyColumn }];
-  return {
-    mode: "Hold",
-    advance: "OnGrant",
-    connectionTokens,
-    roles: [],
-    enforcement: "Enforce",
-    transactionRoles: [],
-    tables,
-  };
+  return { ...defaults, ...completePolicy({ connectionTokens }), tables };
 };
 
 /** @throws ProblemError if the database is unreachable. */
 export const buildUndeclaredSpec = async (settings: UndeclaredSettings, resource: LockName) => {
   const { database, leaseSeconds } = settings;
   const guard = await chooseGuard(settings, resource);
-  const login = { name: "fenceline-dev-database" };
+  const login = { name: undeclaredSecret };
+  const tables = guard.tables.map(({ schema, name, keyColumn }) => ({
+    schema,
+    name,
+    ...(keyColumn !== null && { keyColumn }),
+  }));
+  const hasKeys =
+    tables.length > 0 ? tables.some((table) => "keyColumn" in table) : resource.key !== undefined;
   const postgresql = {
     secretRef: login,
     ...(database !== undefined && { manage: true, adminSecretRef: login }),
@@ -74,15 +91,12 @@ export const buildUndeclaredSpec = async (settings: UndeclaredSettings, resource
     ...(guard.connectionTokens && { connectionTokens: true }),
     ...(guard.roles.length > 0 && { roles: guard.roles }),
     ...(guard.enforcement === "Audit" && { enforcement: guard.enforcement }),
-    tables: guard.tables.map(({ schema, name, keyColumn }) => ({
-      schema,
-      name,
-      ...(keyColumn !== null && { keyColumn }),
-    })),
+    ...(guard.transactionRoles.length > 0 && { transactionRoles: guard.transactionRoles }),
+    ...(tables.length > 0 && { tables }),
   };
   return {
     lease: { durationSeconds: leaseSeconds },
     boundary: { type: "PostgreSQL", advance: guard.advance, postgresql },
-    ...(guard.tables.some((table) => table.keyColumn !== null) && { keys: {} }),
+    ...(hasKeys && { keys: {} }),
   };
 };

@@ -40,7 +40,15 @@ const createDatabase = async () => {
     },
     readState: async () => (await query(guardState)).rows,
     /** Runs the server in this process. `spec` declares shop/orders. */
-    async startDev({ role = "postgres", spec }: { role?: string; spec?: object } = {}) {
+    async startDev({
+      role = "postgres",
+      spec,
+      transactions,
+    }: {
+      role?: string;
+      spec?: object;
+      transactions?: true;
+    } = {}) {
       const folder = await makeHome();
       const file = path.join(folder, "orders.json");
       const resource = { apiVersion: "fenceline.dev/v1alpha1", kind: "FencedResource", spec };
@@ -52,6 +60,7 @@ const createDatabase = async () => {
         folder,
         port: 0,
         leaseSeconds: 15,
+        transactions,
         database: { where: `127.0.0.1:${server.port}/${name}`, login, worker: login },
         manifests: spec === undefined ? [] : readManifests(file).taken,
         clock,
@@ -143,6 +152,30 @@ test.for([
   expect(await db.readState()).toEqual(before);
 });
 
+const transactionRoles = "select resource, role from fenceline.transaction_role";
+const fenceTransactions = "select fenceline.configure_transactions('shop/orders', '{job}')";
+
+test.for([
+  ["an earlier transaction role", fenceTransactions, undefined],
+  ["an earlier transaction role, with --transactions", fenceTransactions, true],
+  ["another resource's guard, with --transactions", guardItems, true],
+  [
+    "an earlier mark, with --transactions",
+    "select fenceline.add_resource('shop/orders', 'OnFirstWrite')",
+    true,
+  ],
+] as const)("grants Transactional, and restores %s", async ([, setup, transactions]) => {
+  const db = await createDatabase();
+  await db.install(setup);
+  const before = (await db.query(transactionRoles)).rows;
+  {
+    await using dev = await db.startDev({ ...(transactions && { transactions }) });
+    await using holding = await acquire(dev.client, "shop/orders", { waitMs: 20_000 });
+    expect(holding.guarantee).toBe("Transactional");
+  }
+  expect((await db.query(transactionRoles)).rows).toEqual(before);
+});
+
 test("an undeclared resource is not created until its guard can be read", async () => {
   const db = await createDatabase();
   await db.install("select fenceline.guard('items', 'shop/orders')");
@@ -223,6 +256,7 @@ test.for([
     "select fenceline.sequence_open('shop/other', 7, 'production')",
     "select from fenceline.sequence",
   ],
+  ["a transaction role", "select fenceline.configure_transactions('shop/jobs', '{job}')", transactionRoles],
   ["a view of the ledger", "create view paid as select from fenceline.effect", "select 'paid'::regclass"],
 ] as const)("keeps %s that was added to its schema during the run", async ([, add, find]) => {
   const db = await createDatabase();

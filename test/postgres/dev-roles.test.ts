@@ -1,24 +1,17 @@
 /** The database roles of `fenceline dev --postgres`. */
 import path from "node:path";
-import { Client } from "pg";
 import { afterEach, expect, test } from "vitest";
 import { withLogin } from "../../src/dev/database.ts";
 import { startPostgres } from "../../src/dev/postgres.ts";
 import { listBinDirectories } from "../../src/dev/programs.ts";
 import { migrate } from "../../src/postgres/schema.ts";
 import { systemClock, systemRandom } from "../../src/runtime/clock.ts";
-import { makeHome, startDev } from "../support/postgres/dev.ts";
+import { makeHome, openSession, startDev } from "../support/postgres/dev.ts";
 import { stateOf } from "../support/postgres/world.ts";
 import { cli } from "../support/cli/in-process.ts";
 import { killAllRuns } from "../support/cli/process.ts";
 
 afterEach(killAllRuns);
-
-const openSession = async (url: string) => {
-  const client = new Client(url).on("error", () => {});
-  await client.connect();
-  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
-};
 
 const create = `create type state as enum ('new');
   create table orders (id serial, state state) partition by range (id);
@@ -116,6 +109,21 @@ test("a migration succeeds while dev takes over its table or ends its loan", asy
   await expectWait(/transactionid|object/);
   await admin.query("commit");
   expect(await built).toBe("00000");
+});
+
+test("a table that is guarded after a start with --transactions gets the DDL guard and allows migrations", async () => {
+  await using dev = await startDev(await makeHome(), ["--postgres", "--transactions"]);
+  await using worker = await openSession(await dev.readUrl());
+  await worker.query("create table orders (id int)");
+  const env = { HOME: "/nonexistent", FENCELINE_DATABASE_URL: await dev.readAdminUrl() };
+  const installed = await cli(["guard", "install", "--resource", "shop/orders", "--table", "orders"], {
+    env,
+  });
+  expect(installed).toMatchObject({ code: 0, stderr: "" });
+  await using holding = await dev.acquire("shop/orders");
+  expect(holding.guarantee).toBe("Fenced");
+  await worker.query("alter table orders add note text");
+  expect(await stateOf(worker.query("alter table orders disable trigger user"))).toBe("42501");
 });
 
 test.each(["a new database", ...Object.keys(earlierReleases)])(

@@ -1,4 +1,4 @@
-/** `fenceline dev` with an existing database. */
+/** `fenceline dev` with a database. The other dev-*.test.ts files have the variants. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -6,7 +6,8 @@ import { afterAll, beforeAll, expect, inject, test } from "vitest";
 import { type PostgresServer, startServer } from "../harness/postgres-servers/server.ts";
 import { startDevGateway } from "../support/gateway/dev.ts";
 import { startUpstream } from "../support/gateway/upstream.ts";
-import { startDev } from "../support/postgres/dev.ts";
+import { makeHome, openSession, startDev } from "../support/postgres/dev.ts";
+import { stateOf } from "../support/postgres/world.ts";
 import { killAllRuns, fenceline } from "../support/cli/process.ts";
 
 let server: PostgresServer;
@@ -92,4 +93,106 @@ test("stores the gateway's ledger in the database until exit", async () => {
   expect(await schemaThere()).toEqual([{ there: true }]);
   await dev.stop();
   expect(await schemaThere()).toEqual([{ there: false }]);
+}, 120_000);
+
+const countTriggers = `select (select count(*) from pg_event_trigger) + count(*) as count
+  from pg_trigger t join pg_class c on c.oid = t.tgrelid where c.relname = 'carts'`;
+
+/** Takes over a resource and a key, and checks which writes of the application's one role are rejected. */
+const expectFencedTransactions = async (dev: Awaited<ReturnType<typeof startDev>>, name: string) => {
+  await using app = await openSession(await dev.readUrl());
+  await app.query("create table if not exists carts (id serial)");
+  const write = async (enter: string) => stateOf(app.query(`${enter}; insert into carts default values`));
+  for (const [resource, key] of [[name], [`${name}-keys`, "7"]] as const) {
+    const enter = ({ token }: { token: bigint }) =>
+      key === undefined
+        ? `select fenceline.enter('${resource}', ${token})`
+        : `select fenceline.enter_key('${resource}', '${key}', ${token})`;
+    const stale = await dev.acquire(resource, key);
+    await stale.release();
+    await using current = await dev.acquire(resource, key);
+    expect([stale.guarantee, current.guarantee]).toEqual(["Transactional", "Transactional"]);
+    expect([await write(enter(stale)), await write(enter(current)), await write("")]).toEqual([
+      "FNC01",
+      "00000",
+      "00000",
+    ]);
+  }
+  expect((await app.query(countTriggers)).rows).toEqual([{ count: "0" }]);
+  await app.query("alter table carts alter id type bigint; alter table carts rename to old; drop table old");
+};
+
+/** Like the output of `init`, it names a role and a setup that only the application's own database has. */
+const transactionsManifest = (name: string, more: object = {}) =>
+  JSON.stringify({
+    apiVersion: "fenceline.dev/v1alpha1",
+    kind: "FencedResource",
+    metadata: { namespace: "shop", name },
+    spec: {
+      boundary: {
+        type: "PostgreSQL",
+        postgresql: { secretRef: { name: "issuer" }, transactionRoles: ["shop"], ...more },
+      },
+    },
+  });
+
+test("--postgres --transactions fences the transactions of undeclared and declared resources", async () => {
+  await using dev = await startDev(
+    await makeHome(),
+    ["--postgres", "--transactions", "-f", "-"],
+    transactionsManifest("declared"),
+  );
+  expect(dev.banner).toContain("writes without a token are not");
+  expect(dev.banner).not.toMatch(/create table|web URL/);
+  await expectFencedTransactions(dev, "shop/undeclared");
+  await expectFencedTransactions(dev, "shop/declared");
+}, 120_000);
+
+test("--transactions leaves the application's database as it was", async () => {
+  await using own = await startServer(inject("postgres"));
+  await own.admin(async (client) => {
+    await client.query("create role shop login createrole");
+    await client.query("create database shop owner shop");
+  });
+  await using app = await openSession(own.url("shop", "shop"));
+  const urlFile = path.join(home, "url");
+  await writeFile(urlFile, own.url("shop", "shop"));
+  {
+    await using dev = await startDev(home, ["--database-url-file", urlFile, "--transactions"]);
+    expect(dev.banner).not.toContain("create table");
+    await expectFencedTransactions(dev, "shop/jobs");
+  }
+  expect((await app.query("select to_regnamespace('fenceline') as schema")).rows).toEqual([{ schema: null }]);
+}, 120_000);
+
+test("with --keep, --transactions applies to a resource that waited for its table, and not to a guarded one", async () => {
+  const HOME = await makeHome();
+  const flags = ["--postgres", "--keep", path.join(HOME, "kept")];
+  {
+    await using dev = await startDev(HOME, flags);
+    await using app = await openSession(await dev.readUrl());
+    await app.query("create table orders (id serial)");
+    await (await dev.acquire("shop/orders")).release();
+    const waiting = fenceline(["exec", "--resource", "shop/jobs", "--key", "1", "--", "true"], { HOME });
+    await expect.poll(waiting.stderr, { timeout: 60_000 }).toContain("dev --transactions");
+    waiting.child.kill("SIGINT");
+    await waiting.ended;
+  }
+  const audited = transactionsManifest("items", {
+    tables: [{ name: "items" }],
+    roles: ["worker"],
+    enforcement: "Audit",
+  });
+  await using dev = await startDev(HOME, [...flags, "--transactions", "-f", "-"], audited);
+  await using app = await openSession(await dev.readUrl());
+  await app.query("create table items (id int)");
+  await using jobs = await dev.acquire("shop/jobs", "1");
+  await using orders = await dev.acquire("shop/orders");
+  await using items = await dev.acquire("shop/items");
+  expect([jobs, orders, items].map(({ guarantee }) => guarantee)).toEqual([
+    "Transactional",
+    "Fenced",
+    "Transactional",
+  ]);
+  await app.query("insert into items values (1)");
 }, 120_000);

@@ -1,6 +1,7 @@
 /** Runs `fenceline dev` as a process with its own home directory. */
 import { chmod, mkdtemp, readFile } from "node:fs/promises";
 import path from "node:path";
+import { Client } from "pg";
 import { expect, inject } from "vitest";
 import { acquire, connect } from "../../../src/client/holding.ts";
 import { findDev } from "../../../src/holder/dev-discovery.ts";
@@ -11,6 +12,12 @@ export const makeHome = async (): Promise<string> => {
   const home = await mkdtemp(path.join(inject("postgres").folder, "home-"));
   await chmod(home, 0o755);
   return home;
+};
+
+export const openSession = async (url: string) => {
+  const client = new Client(url).on("error", () => {});
+  await client.connect();
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
 };
 
 /** Disposal stops the server, and expects exit code 0 and `stderr`. */

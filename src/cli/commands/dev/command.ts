@@ -26,6 +26,7 @@ export const devCommand: CommandDefinition = {
       )
       .option("--profiles <file>", "custom gateway profiles")
       .option("--postgres", "also start a local PostgreSQL server")
+      .option("--transactions", "give undeclared resources fenced transactions instead of a guarded table")
       .option("-o, --output <form>", "json: print one line when ready and one per event")
       .allowExcessArguments()
       .action((flags: DevFlags, self: Command) => {
