@@ -67,7 +67,7 @@ test("setup.sql consists of a shared schema that defines each function once, and
   );
 });
 
-test.each([0, 1, 4])(
+test.each([0, 1, 4, 7])(
   "schema.sql turns version %i into the schema that the migrations create",
   async (version) => {
     const describeSchema = async (install: "script" | "migrations") => {
@@ -76,8 +76,10 @@ test.each([0, 1, 4])(
       onTestFinished(() => installer.end());
       const env = { URL: server.url("postgres", db.name) };
       if (version > 0) await migrate(installer, migrations.slice(0, version));
+      // Only fenced transactions need a schema above version 5.
+      const flags = version < 5 ? "" : "--transaction-role @web";
       if (install === "migrations") await migrate(installer);
-      else await shell(`psql -Xq "$URL" -f ${(await db.init()).directory}/schema.sql`, env);
+      else await shell(`psql -Xq "$URL" -f ${(await db.init(flags)).directory}/schema.sql`, env);
       const { stdout } = await shell('pg_dump --schema-only --exclude-table="public.*" "$URL"', env);
       return {
         dump: stdout.replaceAll(/^\\(un)?restrict.*\n/gm, ""),

@@ -77,3 +77,53 @@ test("the statements that drop a role keep a table that it created after they we
   await db.run(output.slice(output.indexOf("-- These roles")));
   expect(await db.query("postgres", "select to_regrole('@job') is null, count(*) from late")).toBe("true,0");
 });
+
+const shared = "--resource shop/items --table items --worker-role @job --issuer-role @job_issuer";
+
+test.for([
+  ["the named tables", "", ""],
+  ["a membership", "--copy-privileges @web", ""],
+  ["copies that replace a membership", "--copy-privileges @web", "alter table items owner to @web"],
+] as const)("a second resource reuses both roles and their Secrets, with %s", async ([, flags, setup]) => {
+  const db = await create(setup);
+  await (await db.init(flags)).apply();
+  const withoutCopy = await db.fenceline(`init ${shared}`);
+  expect(withoutCopy.output.includes("add --copy-privileges with that role")).toBe(setup !== "");
+  const files = await db.generate(`${shared} ${flags}`);
+  expect(files.list("Secret")).toEqual([]);
+  expect(files.list("Role")[0].rules[0].resourceNames).toEqual(["fenceline-orders-issuer"]);
+  expect(files.list("FencedResource")[0].spec.boundary.postgresql).toMatchObject({
+    secretRef: { name: "fenceline-orders-issuer" },
+    roles: ["@job"],
+  });
+  expect(files.output).toContain("DATABASE_URL, valueFrom: { secretKeyRef: { name: fenceline-orders-worker");
+  expect(files.output).not.toMatch(/exempt from|credentials\.yaml/);
+
+  await files.apply();
+  await db.query("@job_issuer", "select fenceline.advance('shop/items', 42, 'pod:a/42', 'cluster')");
+  const write = (token: number) =>
+    db.query("@job", `select fenceline.enter('shop/items', ${token}); delete from items`);
+  expect([await write(41), await write(42)]).toEqual(["FNC01", ""]);
+  for (const table of ["orders", "items"])
+    expect(await db.query("@job", `delete from ${table}`)).toBe("FNC02");
+  expect(await db.fenceline("guard verify")).toMatchObject({ code: 0 });
+});
+
+test("a second init names the roles to reuse, and a removal keeps them until their last resource", async () => {
+  const db = await create();
+  await (await db.init()).apply();
+  const { output } = await db.init("", "postgres", second);
+  expect(output).toMatch(/exempt from shop\/items.*: @job\. .* --worker-role @job\./);
+  expect(output).toContain("To reuse it and its Secret, add --issuer-role @job_issuer.");
+  // A Secret cannot be used from another namespace.
+  const elsewhere = await db.generate(shared.replace("shop/", "stock/"));
+  expect(elsewhere.output).toContain("in the key url of the Secret stock/fenceline-items-issuer");
+  expect(elsewhere.output).not.toContain("fenceline-orders");
+
+  await (await db.generate(shared)).apply();
+  const first = await db.fenceline("guard remove --table orders");
+  expect(first.output).toContain("Keep the role @job_issuer and its Secret, which shop/items may use");
+  expect(first.output).not.toContain("drop role");
+  const last = await db.fenceline("guard remove --table items");
+  expect(last.output.match(/drop role \S+/g)).toEqual(['drop role "@job";', 'drop role "@job_issuer";']);
+});

@@ -204,6 +204,8 @@ test("rejects invalid input with one line and prints no files", async () => {
     ["--migration-role", "shop_new_worker", "must differ"],
     ["--copy-privileges", "nobody", "role nobody does not exist"],
     ["--database-host", "db/shop", "expected host or host:port"],
+    ["--transaction-role", "nobody", "role nobody does not exist"],
+    ["--transaction-role", "shop_new_issuer", "must differ"],
   ] as const) {
     const { code, stdout, stderr } = await db.fenceline(
       "init",

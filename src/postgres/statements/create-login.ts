@@ -24,22 +24,21 @@ export const roleMarker = "Created by fenceline init for ";
 export const createLogins = (
   logins: readonly { role: string; password: string; salt: string }[],
   resource: string,
-  database: string,
-): string[] => {
+): string => {
   const described = logins.map(({ role, password, salt }) => ({
     role,
     verifier: toVerifier(password, Buffer.from(salt)),
     // Only a superuser can read a stored verifier, so the comment identifies the password.
     comment: `${roleMarker}${resource} (credentials ${createHash("sha256").update(salt).digest("hex").slice(0, 8)})`,
   }));
-  return [
-    fill(sqlFile("statements/setup-logins"), {
-      logins: JSON.stringify(described, null, 2),
-      marker: roleMarker,
-    }),
-    ...logins.map(({ role }) => grantTo(`grant connect on database ${escapeIdentifier(database)}`, role)),
-  ];
+  return fill(sqlFile("statements/setup-logins"), {
+    logins: JSON.stringify(described, null, 2),
+    marker: roleMarker,
+  });
 };
+
+export const grantConnect = (database: string, role: string): string =>
+  grantTo(`grant connect on database ${escapeIdentifier(database)}`, role);
 
 /** Completes a GRANT statement that lacks its TO clause. */
 export const grantTo = (grant: string, role: string): string => `${grant} to ${escapeIdentifier(role)}`;

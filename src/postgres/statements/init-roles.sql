@@ -5,6 +5,10 @@
 
 select r.rolname as role,
   case when m.is_marked then split_part(c.comment, ' ', 6) end as resource,
+  coalesce(pg_has_role(r.oid, to_regrole('fenceline_issuer')::oid, 'USAGE'), false) as "isIssuer",
+  array(select distinct convert_from(substring(t.tgargs for length(t.tgargs) - 1), getdatabaseencoding()) from pg_trigger t
+    where t.tgname = 'fenceline_statement' and t.tgnargs = 1 and t.tgtype <> 32
+      and (has_any_column_privilege(r.oid, t.tgrelid, 'INSERT, UPDATE') or has_table_privilege(r.oid, t.tgrelid, 'DELETE, TRUNCATE'))) as writes,
   exists (select from pg_shdepend o where o.refclassid = 'pg_authid'::regclass and o.refobjid = r.oid and o.deptype = 'o'
     and o.classid <> 'pg_default_acl'::regclass) as "ownsObjects",
   pg_has_role(r.oid, 'USAGE') as "isUsable"

@@ -7,6 +7,9 @@ const row = z.object({
   role: z.string(),
   /** The resource in the role's comment. Null if the role only looks like one that version 0.1.0 created. */
   resource: z.string().nullable(),
+  isIssuer: z.boolean(),
+  /** The resources with a guarded table that the role may write to. */
+  writes: z.array(z.string()),
   ownsObjects: z.boolean(),
   /** Whether the current role has its privileges, which DROP OWNED requires. */
   isUsable: z.boolean(),

@@ -1,7 +1,7 @@
 -- Inspects a database for `fenceline init`. It reads only the catalogs, and works without the schema fenceline.
 
 with named as (
-  select c.oid, c.relowner, c.relrowsecurity, n.nspowner, format('%I.%I', n.nspname, c.relname) as called
+  select c.oid, c.relowner, c.relacl, c.relrowsecurity, n.nspowner, format('%I.%I', n.nspname, c.relname) as called
   from json_to_recordset(:'tables') as t (schema text, name text)
     join pg_namespace n on n.nspname = t.schema join pg_class c on c.relnamespace = n.oid and c.relname = t.name
 ),
@@ -23,6 +23,11 @@ privilege as (
     and c.oid in (select x.oid from needed x)
   group by n.nspname, c.relname, c.relkind
 ),
+login as (
+  select r.oid, r.rolname, pg_has_role(r.oid, to_regrole('fenceline_issuer')::oid, 'USAGE') as is_issuer,
+    pg_has_role(r.oid, to_regrole('fenceline_worker')::oid, 'USAGE') as is_worker
+  from pg_roles r where r.rolcanlogin and not r.rolsuper
+),
 guarded as (
   select t.tgrelid, convert_from(substring(t.tgargs for length(t.tgargs) - 1), getdatabaseencoding()) as resource
   from pg_trigger t where t.tgname = 'fenceline_statement' and t.tgnargs = 1
@@ -32,6 +37,13 @@ select
   array(select r.rolname::text from pg_roles r where r.rolsuper or exists (select from named t
     where pg_has_role(r.oid, t.relowner, 'MEMBER') or pg_has_role(r.oid, t.nspowner, 'MEMBER')
       or has_table_privilege(r.oid, t.oid, 'TRIGGER'))) as "canDisable",
+  array(select r.rolname::text from pg_roles r where r.rolsuper or exists (select from named t where r.oid in (t.relowner, t.nspowner)
+    or exists (select from aclexplode(t.relacl) a where a.grantee in (0, r.oid) and a.privilege_type = 'TRIGGER'))) as "canDisableDirectly",
+  array(select r.rolname::text from pg_roles r where r.rolsuper) as superusers,
+  array(select l.rolname::text from login l where l.is_issuer and not l.is_worker order by 1) as issuers,
+  array(select l.rolname::text from login l where l.is_worker and exists (select from (select t.oid from named t
+    union select g.tgrelid from guarded g) x where has_table_privilege(l.oid, x.oid, 'INSERT, UPDATE, DELETE')) order by 1) as workers,
+  exists (select from pg_event_trigger e where e.evtname = 'fenceline_ddl') as "hasDdlGuard",
   array(select r.rolname::text from pg_roles r where r.rolcanlogin and not r.rolsuper
     and exists (select from named t where has_table_privilege(r.oid, t.oid, 'INSERT, UPDATE, DELETE')) order by 1) as writers,
   array(select distinct pg_get_userbyid(t.relowner)::text from named t order by 1) as owners,

@@ -9,6 +9,14 @@ const row = z.object({
   roles: names,
   /** Roles that could disable the guard on one of the tables. */
   canDisable: names,
+  /** Those of them that need no membership for it. */
+  canDisableDirectly: names,
+  superusers: names,
+  /** Login roles that the controller can use: they have fenceline_issuer, and are neither workers nor superusers. */
+  issuers: names,
+  /** Login roles with fenceline_worker that can write to one of the tables, or to a guarded one. */
+  workers: names,
+  hasDdlGuard: z.boolean(),
   /** Login roles, other than superusers, that can write to one of the tables. */
   writers: names,
   owners: names,
@@ -28,6 +36,15 @@ export const inspectDatabase = (
 ): Statement<DatabaseInspection> => ({
   text: fill(sqlFile("statements/inspect"), { resource, tables: JSON.stringify(tables) }),
   row,
+});
+
+/** Whether a controller has used the resource with keys. Returns no row if that is unknown. Requires fenceline_owner. */
+export const usesKeys = (resource: string): Statement<{ keyed: boolean }> => ({
+  // If a FencedResource was created again with or without keys, its latest token is the highest.
+  text: sql`select f.resource is not null as keyed
+    from fenceline.mark m left join fenceline.key_floor f on f.resource = m.resource cross join fenceline.key_state(m.resource) s
+    where m.resource = ${resource} and case when f.resource is null then m.granted > 0 else m.granted = 0 or s.granted > m.granted end`,
+  row: z.object({ keyed: z.boolean() }),
 });
 
 /** Returns one row if the table has the column. */

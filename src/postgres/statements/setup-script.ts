@@ -1,6 +1,7 @@
 /** The parts of the script of `fenceline init` that depend on the state of the database when it runs. */
 import { lockTablesScript } from "../locks.ts";
 import { detachedPartitions } from "../schema/catalog-queries.ts";
+import { skipDdlGuard } from "../schema/ddl-guard.ts";
 import { migrations } from "../migrations.ts";
 import { advisoryGateClass } from "../schema/fragments.ts";
 import { installedVersionSql } from "../schema/functions.ts";
@@ -10,10 +11,11 @@ import { fill, sql } from "../sql.ts";
 import { sqlFile } from "../sql-file.ts";
 import { roleMarker } from "./create-login.ts";
 import { type TableName, tableText } from "./guard.ts";
-import type { GuardPolicy } from "./policy.ts";
+import { type GuardPolicy, policySchemaVersion, transactionsSchemaVersion } from "./policy.ts";
 
 /** The oldest schema with every function that the script calls. */
-export const minSchemaVersion = 5;
+export const minSchemaVersion = (hasTransactions: boolean): number =>
+  hasTransactions ? transactionsSchemaVersion : policySchemaVersion;
 
 export const toScript = (statements: readonly string[]): string =>
   statements.map((text) => `${text.trim()};\n`).join("");
@@ -35,7 +37,7 @@ export const beginSetup = toScript([
 ]);
 
 const registryLocks = `select c.oid, 'access exclusive' from pg_class c
-    where c.relnamespace = 'fenceline'::regnamespace and c.relname in ('guarded', 'mark', 'policy') and pg_has_role(c.relowner, 'USAGE')`;
+    where c.relnamespace = 'fenceline'::regnamespace and c.relname in ('guarded', 'key_mark', 'mark', 'policy') and pg_has_role(c.relowner, 'USAGE')`;
 
 /** Splits SQL at the semicolons outside comments and quotes. Comments stay with the statement after them. */
 const splitStatements = (text: string): string[] =>
@@ -70,12 +72,15 @@ const migrationScript = (versions: ReturnType<typeof installationSteps>["version
   ].join("");
 };
 
-/** Installs the schema, or upgrades one that is too old for the script. Any other schema stays unchanged. */
-export const schemaScript = (): string => {
+/**
+ * Installs the schema, or upgrades one that is too old for the script. Any other schema stays unchanged. Fenced
+ * transactions get no DDL guard, because it would reject some of the application's migrations.
+ */
+export const schemaScript = (hasTransactions: boolean): string => {
   const { prepare, createMigrationTable, versions, finish } = installationSteps();
   const script = [
     "select to_regnamespace('fenceline') is not null as fenceline_upgrade \\gset\n",
-    toScript(prepare),
+    toScript([...prepare, ...(hasTransactions ? [skipDdlGuard] : [])]),
     `\\if :fenceline_upgrade\n${toScript([lockTablesScript(registryLocks), sqlFile("statements/setup-upgrade")])}\\endif\n`,
     toScript([createMigrationTable]),
     migrationScript(versions),
@@ -83,7 +88,10 @@ export const schemaScript = (): string => {
     "-- An upgrade blocks the holders of other resources, so it does not wait for the rest of setup.sql.\n",
     `\\if :fenceline_upgrade\ncommit;\n${beginSetup}\\endif\n`,
   ];
-  return branch(`coalesce(${installedVersionSql(migrations)}, 0) < ${minSchemaVersion}`, script.join(""));
+  return branch(
+    `coalesce(${installedVersionSql(migrations)}, 0) < ${minSchemaVersion(hasTransactions)}`,
+    script.join(""),
+  );
 };
 
 export const isGuarded = (resource: string): string =>
@@ -96,6 +104,10 @@ export const joinGuard = (
   policy: Omit<GuardPolicy, "transactionRoles">,
 ): string =>
   fill(sqlFile("statements/setup-join"), { guard: JSON.stringify({ resource, worker, ...policy }) });
+
+/** Adds transaction roles, and creates the resource if it is new. Runs before its tables are registered. */
+export const addTransactionRoles = (resource: string, roles: readonly string[]): string =>
+  fill(sqlFile("statements/setup-transactions"), { transactions: JSON.stringify({ resource, roles }) });
 
 /** Fails if another job's worker would become exempt, and warns if it could disable the guard. */
 export const checkOtherWorkers = (migrationRole: string | undefined): string =>

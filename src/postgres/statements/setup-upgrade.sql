@@ -11,7 +11,7 @@ begin
     raise insufficient_privilege using message = format('%s installed the schema fenceline, which needs an upgrade', installer),
       hint = format('Run this script, or fenceline guard install, as %s.', installer);
   end if;
-  for registry in select c.oid from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relname in ('guarded', 'mark', 'policy') loop
+  for registry in select c.oid from pg_class c where c.relnamespace = 'fenceline'::regnamespace and c.relname in ('guarded', 'key_mark', 'mark', 'policy') loop
     execute format('alter table %s owner to fenceline_owner', registry);
   end loop;
 end

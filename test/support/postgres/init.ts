@@ -1,6 +1,6 @@
 /** A database in which tests run `fenceline init` and apply its files. */
 import { execFile } from "node:child_process";
-import { mkdtempSync, readFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { promisify } from "node:util";
 import { parseAllDocuments } from "yaml";
@@ -50,31 +50,44 @@ export const initDatabase = async (server: PostgresServer, folder: string, setup
     return { code, output: shorten(stdout + stderr) };
   };
 
+  /** Runs `init` with exactly these flags. */
+  const generate = async (flags: string, role = "postgres") => {
+    const directory = mkdtempSync(path.join(folder, "init-"));
+    const { code, output } = await fenceline(`init --output-dir ${directory} ${flags}`.trim(), role);
+    if (code !== 0) throw new Error(output);
+    const read = (file: string) => {
+      const location = path.join(directory, file);
+      return existsSync(location) ? parseAllDocuments(readFileSync(location, "utf8")) : [];
+    };
+    const objects = [...read("credentials.yaml"), ...read("resource.yaml")].map((document) =>
+      JSON.parse(shorten(JSON.stringify(document))),
+    );
+    return {
+      output,
+      directory,
+      /** The Kubernetes objects of one kind. */
+      list: (kind: string) => objects.filter((object) => object.kind === kind),
+      workerUrl: String(read("credentials.yaml").at(-1)?.getIn(["stringData", "url"])),
+      /** Returns psql's messages. */
+      async apply(applier = role) {
+        const args = ["-Xq", url(applier), "-f", path.join(directory, "setup.sql")];
+        return shorten((await promisify(execFile)(path.join(server.clients, "psql"), args)).stderr);
+      },
+    };
+  };
+
   return {
     name,
     expand,
     query,
     run,
     fenceline,
+    generate,
     /** Generates the files for `@job`, which writes to the table `orders` of the resource shop/orders. */
-    async init(flags = "", role = "postgres", { table = "orders", job = "@job" } = {}) {
-      const directory = mkdtempSync(path.join(folder, "init-"));
-      const { code, output } = await fenceline(
-        `init --resource shop/${table} --table ${table} --worker-role ${job} --issuer-role ${job}_issuer --output-dir ${directory} ${flags}`.trim(),
+    init: (flags = "", role = "postgres", { table = "orders", job = "@job" } = {}) =>
+      generate(
+        `--resource shop/${table} --table ${table} --worker-role ${job} --issuer-role ${job}_issuer ${flags}`,
         role,
-      );
-      if (code !== 0) throw new Error(output);
-      const secrets = parseAllDocuments(readFileSync(path.join(directory, "credentials.yaml"), "utf8"));
-      return {
-        output,
-        directory,
-        workerUrl: String(secrets.at(-1)?.getIn(["stringData", "url"])),
-        /** Returns psql's messages. */
-        async apply(applier = role) {
-          const args = ["-Xq", url(applier), "-f", path.join(directory, "setup.sql")];
-          return shorten((await promisify(execFile)(path.join(server.clients, "psql"), args)).stderr);
-        },
-      };
-    },
+      ),
   };
 };

@@ -156,7 +156,7 @@ export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> =>
           : `${database.where}: your tables are no longer guarded; the schema fenceline and its high-water marks remain: only a superuser can remove them, or the role that installed the DDL guard`,
       );
       if (isRemoved) {
-        for (const line of describeLeftoverRoles(roles, before, true)) printLine(deps, line);
+        for (const line of describeLeftoverRoles(roles, before)) printLine(deps, line);
         return;
       }
     } else {
@@ -167,6 +167,6 @@ export const remove = async (flags: GuardFlags, deps: CliDeps): Promise<void> =>
     }
     const after = await listGuarded(database);
     const unguarded = before.filter((resource) => !after.includes(resource));
-    for (const line of describeLeftoverRoles(roles, unguarded, false)) printLine(deps, line);
+    for (const line of describeLeftoverRoles(roles, unguarded, after)) printLine(deps, line);
   });
 };

@@ -5,6 +5,8 @@ export interface InitFlags
     GuardFlags,
     "databaseUrlFile" | "caFile" | "table" | "keyColumn" | "resource" | "enforcement"
   > {
+  transactionRole?: string[];
+  keys?: boolean;
   workerRole?: string;
   issuerRole?: string;
   migrationRole?: string;

@@ -1,4 +1,4 @@
-/** `fenceline init`: generates the SQL and manifests that fence existing tables. */
+/** `fenceline init`: generates the SQL and manifests that fence an existing application. */
 import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { messageOf } from "../../../core/message.ts";
@@ -7,9 +7,11 @@ import { urlVariable, withDatabase } from "../../connect/database.ts";
 import type { CliDeps } from "../../deps.ts";
 import { CliError } from "../../errors.ts";
 import type { InitFlags } from "./flags.ts";
-import { renderPodTemplate, renderResource, renderSecrets } from "./manifests.ts";
-import { parseInitFlags, planInit } from "./plan.ts";
+import { renderResource, renderSecrets } from "./manifests.ts";
+import { planInit } from "./plan.ts";
+import { parseInitFlags } from "./request.ts";
 import { renderScripts } from "./setup-sql.ts";
+import { describeWorkload } from "./steps.ts";
 import { printable } from "../../output/text.ts";
 
 /** kubectl applies a directory in alphabetical order, so the Secrets exist before the FencedResource. */
@@ -46,9 +48,10 @@ const psqlCommand = ({ databaseUrlFile: file, caFile }: InitFlags, env: CliDeps[
 export const init = async (flags: InitFlags, deps: CliDeps): Promise<void> => {
   const request = parseInitFlags(flags);
   const plan = await withDatabase(flags, deps, (database) => planInit(database, request, deps.random));
+  const secrets = renderSecrets(plan);
   const files = {
     ...renderScripts(plan),
-    [secretsFile]: renderSecrets(plan),
+    ...(secrets !== "" && { [secretsFile]: secrets }),
     "resource.yaml": renderResource(plan),
   };
   const { outputDir } = flags;
@@ -62,7 +65,7 @@ export const init = async (flags: InitFlags, deps: CliDeps): Promise<void> => {
     outputDir === undefined
       ? "==> Next steps <==\nSave these files in the directory fence, or run this command with --output-dir."
       : `Wrote ${Object.keys(files).join(", ")} to ${printable(outputDir)}.`,
-    `${secretsFile} contains new passwords: do not commit it.`,
+    ...(secrets === "" ? [] : [`${secretsFile} contains new passwords: do not commit it.`]),
     ...plan.notes.map((note) => `${printable(note)}.`),
     ...(tolerance > 0
       ? [
@@ -76,20 +79,7 @@ export const init = async (flags: InitFlags, deps: CliDeps): Promise<void> => {
     `  ${psqlCommand(flags, deps.env)} -q -f ${shellWord(path.join(directory, "setup.sql"))}`,
     `  kubectl apply -f ${shellWord(directory)}`,
     "",
-    `Add this to the pod template. Its containers need a command, and must connect as ${plan.workerRole}.`,
-    ...(plan.keyed
-      ? [
-          "Replace KEY with the pod's key, or use fenceline.dev/key-from instead.",
-          "If the program locks a key for each job, as with the Python or Java package, replace all three annotations with",
-          `fenceline.dev/on-demand: "${plan.name}".`,
-        ]
-      : []),
-    "",
-    renderPodTemplate(plan, "libpq"),
-    "A JDBC program ignores those variables, and would keep its old role. Use this instead; outside Spring Boot, replace",
-    "the three names with those that it reads. The URL's options replace any set in code: move those to PGOPTIONS.",
-    "",
-    renderPodTemplate(plan, "jdbc"),
+    ...describeWorkload(plan),
   ];
   deps.stdout.write(lines.join("\n"));
 };

@@ -3,6 +3,7 @@ import { Document, stringify, visit } from "yaml";
 import { injectLabel, podAnnotations } from "../../../api/injection.ts";
 import { apiVersion, systemAccount } from "../../../api/names.ts";
 import { caDirectory, caFile, connectionKeys, driverVariables } from "./connection-forms.ts";
+import { objectName } from "./object-name.ts";
 import type { InitPlan } from "./plan.ts";
 
 const rbac = "rbac.authorization.k8s.io";
@@ -11,9 +12,8 @@ const rbac = "rbac.authorization.k8s.io";
 const toYaml = (objects: readonly object[]): string =>
   objects.map((object) => stringify(object, { version: "1.1", lineWidth: 0 })).join("---\n");
 
-/** The prefix keeps `kubectl apply` away from the application's own objects. */
 const metadataOf = ({ name, namespace }: InitPlan, purpose: "issuer" | "worker") => ({
-  name: `fenceline-${name}-${purpose}`,
+  name: objectName(name, purpose),
   namespace,
 });
 
@@ -44,22 +44,26 @@ export const renderSecrets = (plan: InitPlan): string =>
   );
 
 export const renderResource = (plan: InitPlan): string => {
-  const { name, namespace, tables, enforcement, outageToleranceSeconds } = plan;
+  const { name, namespace, tables, transactionRoles, enforcement, issuerSecret, outageToleranceSeconds } =
+    plan;
   const issuer = metadataOf(plan, "issuer");
   const worker = metadataOf(plan, "worker");
   const postgresql = {
-    secretRef: { name: issuer.name, key: "url" },
-    connectionTokens: true,
-    ...(plan.allRoles !== true && { roles: [plan.workerRole] }),
-    enforcement,
-    tables,
+    secretRef: { name: issuerSecret, key: "url" },
+    ...(transactionRoles.length > 0 && { transactionRoles }),
+    ...(plan.connectionTokens && { connectionTokens: true }),
+    ...(tables.length > 0 && {
+      ...(plan.allRoles !== true && { roles: [plan.workerRole] }),
+      enforcement,
+      tables,
+    }),
   };
   return toYaml([
     {
       apiVersion: `${rbac}/v1`,
       kind: "Role",
       metadata: issuer,
-      rules: [{ apiGroups: [""], resources: ["secrets"], resourceNames: [issuer.name], verbs: ["get"] }],
+      rules: [{ apiGroups: [""], resources: ["secrets"], resourceNames: [issuerSecret], verbs: ["get"] }],
     },
     roleBinding(
       issuer,
@@ -88,8 +92,8 @@ export const renderResource = (plan: InitPlan): string => {
 };
 
 /** The fields to add to the pod template of a workload with this kind of driver. */
-export const renderPodTemplate = (plan: InitPlan, driver: keyof typeof driverVariables): string => {
-  const secret = metadataOf(plan, "worker").name;
+export const renderPodTemplate = (plan: InitPlan, driver: keyof typeof driverVariables = "libpq"): string => {
+  const secret = plan.workerSecret;
   const { tokens, keys } = driverVariables[driver];
   const hasCa = plan.ca !== undefined;
   const volume = "fenceline-database-ca";
@@ -110,15 +114,17 @@ export const renderPodTemplate = (plan: InitPlan, driver: keyof typeof driverVar
     {
       metadata: {
         labels: { [injectLabel]: "true" },
-        annotations: {
-          [podAnnotations.resources]: plan.name,
-          ...(plan.keyed && { [podAnnotations.key]: "KEY" }),
-          [podAnnotations.connectionTokens]: tokens,
-        },
+        annotations: plan.connectionTokens
+          ? {
+              [podAnnotations.resources]: plan.name,
+              ...(plan.keyed && { [podAnnotations.key]: "KEY" }),
+              [podAnnotations.connectionTokens]: tokens,
+            }
+          : { [podAnnotations.onDemand]: plan.name },
       },
       spec: {
         serviceAccountName: accountOf(plan),
-        ...(plan.worker && { containers: [container], ...(hasCa && { volumes }) }),
+        ...(secret !== undefined && { containers: [container], ...(hasCa && { volumes }) }),
       },
     },
     { version: "1.1" },

@@ -1,131 +1,72 @@
-/** Validates the flags of `fenceline init` against the database, and decides what to create. */
-import { systemNamespace } from "../../../api/names.ts";
-import { namespaceText, nameText, resourceText } from "../../../api/text.ts";
-import { checkTables } from "../../../boundary/postgres/install.ts";
+/** Checks the request of `fenceline init` against the database, and decides what to create. */
+import { shellWord } from "../../../core/shell.ts";
 import type { Database } from "../../../postgres/database.ts";
 import { listRoleDifferences } from "../../../postgres/statements/copy-role.ts";
-import { readSchemaVersion, tableText } from "../../../postgres/statements/guard.ts";
-import {
-  type DatabaseInspection,
-  findColumn,
-  inspectDatabase,
-} from "../../../postgres/statements/inspect.ts";
-import { backupRoles } from "../../../postgres/statements/logins.ts";
-import { minSchemaVersion } from "../../../postgres/statements/setup-script.ts";
+import { policySchemaVersion } from "../../../postgres/statements/policy.ts";
 import type { DatabaseAddress } from "../../../postgres/url.ts";
 import type { Random } from "../../../runtime/clock.ts";
-import { parseGuardSettings, parseResource, parseTables } from "../../args/guard.ts";
 import { CliError } from "../../errors.ts";
-import type { InitFlags } from "./flags.ts";
+import { listNotes } from "./notes.ts";
+import { objectName } from "./object-name.ts";
+import type { InitRequest } from "./request.ts";
+import { findCreator, type Survey, surveyDatabase } from "./survey.ts";
 
-const parseRole = (flag: string, role: string): string => {
-  if (!/^\P{Cc}+$/u.test(role) || Buffer.byteLength(role) > 63 || role.startsWith("pg_"))
-    throw new CliError(
-      "usage",
-      `invalid role name ${role}: set ${flag} to 1 to 63 bytes that do not begin with pg_`,
-    );
-  return role;
+/** A resource with fenced transactions keeps the login that its first script created, whatever its name. */
+const chooseIssuer = ({ issuerRole, isIssuerNamed, resource }: InitRequest, found: Survey): string =>
+  isIssuerNamed || found.transactionRoles.length === 0
+    ? issuerRole
+    : (found.issuers.find((role) => found.created.get(role) === resource) ?? issuerRole);
+
+const findIssuerObstacle = ({ issuerRole, isIssuerNamed, resource }: InitRequest, found: Survey) => {
+  const isUsable = found.issuers.includes(issuerRole);
+  if (found.transactionRoles.length > 0 && !isIssuerNamed)
+    return isUsable
+      ? undefined
+      : `${resource} has fenced transactions, but no controller login of its own: add --issuer-role with the role in its Secret${found.issuers.length > 0 ? ` (${found.issuers.join(" or ")})` : ""}`;
+  if (!found.roles.includes(issuerRole) || (isUsable && isIssuerNamed)) return undefined;
+  if (!isUsable && found.created.get(issuerRole) === resource)
+    return `role ${issuerRole} already exists: apply the setup.sql that created it, or choose a new name with --issuer-role`;
+  return isUsable
+    ? `role ${issuerRole} already exists: reuse it and its Secret with --issuer-role ${shellWord(issuerRole)}, or choose a new name with that flag`
+    : `role ${issuerRole} already exists, but the controller needs a login role with fenceline_issuer that is neither a worker nor a superuser: name such a role or a new one with --issuer-role`;
 };
 
-/** @throws CliError */
-export const parseInitFlags = (flags: InitFlags) => {
-  const resource = parseResource(flags);
-  const { serviceAccount, controllerNamespace = systemNamespace, databaseHost } = flags;
-  // The default covers a five-minute outage of the control plane and its recovery.
-  const { outageTolerance = "600" } = flags;
-  const [namespace = "", name = ""] = resource.split("/");
-  for (const [flag, value, schema] of [
-    ["--resource", resource, resourceText],
-    ["--service-account", serviceAccount, nameText],
-    ["--controller-namespace", controllerNamespace, namespaceText],
-  ] as const)
-    if (value !== undefined && !schema.safeParse(value).success)
-      throw new CliError(
-        "usage",
-        `${flag} ${value}: invalid Kubernetes name: use lower-case letters, digits and hyphens`,
-      );
-  if (
-    databaseHost !== undefined &&
-    (!databaseHost || URL.parse(`postgres://${databaseHost}`)?.host !== databaseHost)
-  )
-    throw new CliError("usage", `--database-host ${databaseHost}: expected host or host:port`);
-  const tables = [...new Map(parseTables(flags).map((table) => [tableText(table), table])).values()];
-  if (tables.length === 0 || tables.length > 256)
-    throw new CliError("usage", "--table is required: name 1 to 256 tables to guard");
-  const prefix = resource.replaceAll(/\W/g, "_");
-  const workerRole = parseRole("--worker-role", flags.workerRole ?? `${prefix}_worker`);
-  const issuerRole = parseRole("--issuer-role", flags.issuerRole ?? `${prefix}_issuer`);
-  if (new Set([workerRole, issuerRole, flags.migrationRole]).size < 3)
-    throw new CliError(
-      "usage",
-      "the worker, issuer and migration roles must differ, or the worker could bypass the guard",
-    );
-  if (!/^\d+$/.test(outageTolerance) || Number(outageTolerance) > 86_400)
-    throw new CliError("usage", `--outage-tolerance ${outageTolerance}: expected 0 to 86400 seconds`);
-  const { enforcement = "Enforce" } = parseGuardSettings(flags);
-  return {
-    ...flags,
-    resource,
-    namespace,
-    name,
-    tables,
-    keyed: flags.keyColumn !== undefined,
-    workerRole,
-    issuerRole,
-    controllerNamespace,
-    enforcement,
-    outageToleranceSeconds: Number(outageTolerance),
-  };
+const findWorkerObstacle = ({ workerRole, copyPrivileges }: InitRequest, found: Survey) => {
+  if (workerRole === undefined || !found.canDisable.includes(workerRole)) return undefined;
+  if (!found.created.has(workerRole) || found.canDisableDirectly.includes(workerRole))
+    return `role ${workerRole} could disable the guard as an owner, a superuser or with the TRIGGER privilege: replace --worker-role with --copy-privileges to create a separate role`;
+  // The script replaces such a membership of its own role with copied privileges.
+  return copyPrivileges !== undefined &&
+    copyPrivileges !== workerRole &&
+    found.canDisable.includes(copyPrivileges)
+    ? undefined
+    : `role ${workerRole} could disable the guard as a member of another role: add --copy-privileges with that role, which replaces the membership with copied privileges`;
 };
-type InitRequest = ReturnType<typeof parseInitFlags>;
 
-const findObstacle = (request: InitRequest, found: DatabaseInspection): string | undefined => {
-  const { workerRole, issuerRole, migrationRole, copyPrivileges } = request;
+/** The new FencedResource replaces the live one, so it must keep its transaction roles and keys. */
+const findLiveObstacle = ({ resource, transactionRoles, keyed, tables }: InitRequest, found: Survey) => {
+  const stored = found.transactionRoles.filter((role) => found.roles.includes(role));
+  if (stored.some((role) => !transactionRoles.includes(role)))
+    return `${resource} has fenced transactions: add --transaction-role ${stored.map(shellWord).join(" ")}, and remove a role later with fenceline guard install`;
+  if (found.keyed === undefined || found.keyed === keyed) return undefined;
+  const flag = tables.length > 0 ? "--key-column" : "--keys";
+  return found.keyed
+    ? `${resource} has keys, which cannot be removed: add ${flag}`
+    : `${resource} has no keys, and they cannot be added: remove ${flag}, or choose another --resource`;
+};
+
+const findObstacle = (request: InitRequest, found: Survey): string | undefined => {
   if (found.conflict !== null)
     return `${found.conflict}: change an existing guard with fenceline guard install`;
-  if (found.roles.includes(issuerRole))
-    return `role ${issuerRole} already exists: apply the setup.sql that created it, or choose a new name with --issuer-role`;
-  if (found.canDisable.includes(workerRole))
-    return `role ${workerRole} could disable the guard as an owner, a superuser or with the TRIGGER privilege: replace --worker-role with --copy-privileges to create a separate role`;
-  const missing = [migrationRole, copyPrivileges].find(
+  const missing = [...request.transactionRoles, request.migrationRole, request.copyPrivileges].find(
     (role) => role !== undefined && !found.roles.includes(role),
   );
-  return missing === undefined ? undefined : `role ${missing} does not exist: create it, or correct its name`;
-};
-
-const note = (text: string, items: readonly string[]) =>
-  items.length > 0 ? [`${text}: ${items.join(", ")}`] : [];
-
-/** Describes the effects on existing users of the database. */
-const listNotes = (request: InitRequest, found: DatabaseInspection, backups: readonly string[]): string[] => {
-  const { workerRole, migrationRole, allRoles } = request;
-  const others = found.writers.filter((role) => role !== workerRole && !(allRoles && role === migrationRole));
-  return [
-    ...note(
-      allRoles
-        ? "These roles can write today, and will need a token and fenceline_worker"
-        : `These roles keep writing without a token, unless they are members of ${workerRole}`,
-      others,
-    ),
-    ...note(
-      `Migrations that ${allRoles ? "write rows, " : ""}drop, rename or change a type need --migration-role, or a later grant of fenceline_migrator. The tables belong to`,
-      migrationRole === undefined ? found.owners : [],
-    ),
-    ...note(
-      `Granting fenceline_migrator to a role also exempts its members. First revoke from ${workerRole} any membership in`,
-      request.copyPrivileges === undefined || [workerRole, migrationRole].includes(request.copyPrivileges)
-        ? []
-        : [request.copyPrivileges],
-    ),
-    ...note(
-      `Check that the row security policies of these tables cover ${workerRole}`,
-      request.copyPrivileges === undefined ? found.rowSecurity : [],
-    ),
-    ...note(
-      "For a full pg_dump, these roles will need pg_read_all_data, which a worker must not have",
-      backups,
-    ),
-  ];
+  return (
+    findLiveObstacle(request, found) ??
+    findIssuerObstacle(request, found) ??
+    findWorkerObstacle(request, found) ??
+    (missing === undefined ? undefined : `role ${missing} does not exist: create it, or correct its name`)
+  );
 };
 
 const clusterUrl = (
@@ -141,56 +82,50 @@ const clusterUrl = (
 /** Reads the database without changing it. @throws CliError or DatabaseError */
 export const planInit = async (
   database: Database & { address: DatabaseAddress },
-  request: InitRequest,
+  given: InitRequest,
   random: Random,
 ) => {
   const { address, where } = database;
-  const url = clusterUrl(address, request.databaseHost);
-  await checkTables(database, request.tables);
-  for (const table of request.tables)
-    if (table.keyColumn && (await database.run(findColumn(table, table.keyColumn))).length === 0)
-      throw new CliError(
-        "failed",
-        `${where}: ${tableText(table)} has no column ${table.keyColumn}: correct --key-column`,
-      );
-  const version = await readSchemaVersion(database);
-  const [found] = await database.run(inspectDatabase(request.resource, request.tables));
-  if (found === undefined) throw new TypeError("the inspection returned no row");
+  const url = clusterUrl(address, given.databaseHost);
+  const found = await surveyDatabase(database, given);
+  const request = { ...given, issuerRole: chooseIssuer(given, found) };
   const obstacle = findObstacle(request, found);
   if (obstacle !== undefined) throw new CliError("failed", `${where}: ${obstacle}`);
 
-  const backups = version === 0 ? await database.run(backupRoles) : [];
-  const notes = listNotes(
-    request,
-    found,
-    backups.map(({ role }) => role),
-  );
-  if (version > 0 && version < minSchemaVersion)
-    notes.push(`setup.sql upgrades the schema fenceline from version ${version}`);
-  const { copyPrivileges: source, workerRole, migrationRole, tables } = request;
+  const { copyPrivileges: source, issuerRole, workerRole, migrationRole, tables, namespace, name } = request;
+  const notes = listNotes(request, found);
   const copy =
-    source === undefined || source === workerRole
+    source === undefined || workerRole === undefined || source === workerRole
       ? undefined
       : { source, worker: workerRole, migrator: migrationRole, tables };
   if (copy !== undefined)
     notes.push(...(await database.run(listRoleDifferences(copy))).map(({ difference }) => difference));
-  if (/^(localhost$|127\.|\[::1\])/.test(url.hostname))
-    notes.push(`The Secrets point to ${url.host}. If pods use another address, set --database-host`);
-  const login = (role: string) => {
+  const newLogin = (role: string | undefined) => {
+    if (role === undefined || found.roles.includes(role)) return undefined;
     const password = random.uuid();
     const withLogin = Object.assign(new URL(url), { username: encodeURIComponent(role), password });
     return { role, password, salt: random.uuid(), url: withLogin.href };
   };
-  const worker = found.roles.includes(request.workerRole) ? undefined : login(request.workerRole);
+  const [issuer, worker] = [newLogin(issuerRole), newLogin(workerRole)];
+  if ((issuer ?? worker) !== undefined && /^(localhost$|127\.|\[::1\])/.test(url.hostname))
+    notes.push(`The Secrets point to ${url.host}. If pods use another address, set --database-host`);
+  const workerCreator = worker === undefined ? workerRole && findCreator(found, workerRole, namespace) : name;
+  const isOwnWorker = worker !== undefined || (workerRole !== undefined && found.created.has(workerRole));
   return {
     ...request,
     database: address.database,
     ca: address.ca,
-    issuer: login(request.issuerRole),
     /** Undefined for an existing role, which keeps its password. */
+    issuer,
     worker,
-    grants: worker !== undefined && copy === undefined ? found.grants : [],
+    issuerSecret: objectName(findCreator(found, issuerRole, namespace) ?? name, "issuer"),
+    /** Undefined if no script created the worker's Secret in this namespace. */
+    workerSecret: workerCreator === undefined ? undefined : objectName(workerCreator, "worker"),
+    grants: isOwnWorker && copy === undefined ? found.grants : [],
     copy,
+    /** Whether the tables will be guarded without the DDL guard, even if a superuser runs the script. */
+    lacksDdlGuard:
+      !found.hasDdlGuard && (request.transactionRoles.length > 0 || found.version >= policySchemaVersion),
     notes,
   };
 };

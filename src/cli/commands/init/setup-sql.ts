@@ -5,10 +5,11 @@ import {
   policyLocks,
   selectRoleCopy,
 } from "../../../postgres/statements/copy-role.ts";
-import { createLogins, grantTo } from "../../../postgres/statements/create-login.ts";
+import { createLogins, grantConnect, grantTo } from "../../../postgres/statements/create-login.ts";
 import { configure, guardTable, registerTable } from "../../../postgres/statements/guard.ts";
 import { configurePolicy } from "../../../postgres/statements/policy.ts";
 import {
+  addTransactionRoles,
   beginSetup,
   branch,
   checkOtherWorkers,
@@ -23,26 +24,19 @@ import type { InitPlan } from "./plan.ts";
 
 const section = (title: string, script: string): string => (script === "" ? "" : `\n-- ${title}\n${script}`);
 
-const renderGuardSql = (plan: InitPlan): string => {
-  const { resource, tables, database, issuer, worker, workerRole, migrationRole, copy } = plan;
-  const policy = {
-    connectionTokens: true,
-    roles: plan.allRoles ? [] : [workerRole],
-    enforcement: plan.enforcement,
-  };
+const renderTables = (plan: InitPlan, workerRole: string): string => {
+  const { resource, tables, migrationRole, copy, connectionTokens, enforcement } = plan;
+  const policy = { connectionTokens, roles: plan.allRoles ? [] : [workerRole], enforcement };
   // The inner query returns no row for a table that is registered already.
   const register = toSilentScript(
     tables.map((table) => `select count(*) from (${registerTable(table, resource).text}) added`),
   );
+  // `configure` waits for the holder of a live resource, which fenced transactions have configured already.
+  const settings = [
+    ...(plan.transactionRoles.length > 0 ? [] : [configure(resource, "Hold", "OnGrant")]),
+    configurePolicy(resource, policy),
+  ];
   return [
-    section(
-      "The new login roles.",
-      toScript(createLogins(worker === undefined ? [issuer] : [issuer, worker], resource, database)),
-    ),
-    section(
-      "The controller records each new token.",
-      toScript([grantTo("grant fenceline_issuer", issuer.role)]),
-    ),
     section(
       "The workload writes with its token.",
       toScript(["grant fenceline_worker", ...plan.grants].map((grant) => grantTo(grant, workerRole))),
@@ -59,11 +53,7 @@ const renderGuardSql = (plan: InitPlan): string => {
       "The resource and its settings.",
       branch(
         `not ${isGuarded(resource)}`,
-        register +
-          toSilentScript([
-            configure(resource, "Hold", "OnGrant").text,
-            configurePolicy(resource, policy).text,
-          ]),
+        register + toSilentScript(settings.map(({ text }) => text)),
         register + toScript([joinGuard(resource, workerRole, policy)]),
       ),
     ),
@@ -77,6 +67,26 @@ const renderGuardSql = (plan: InitPlan): string => {
   ].join("");
 };
 
+const renderGuardSql = (plan: InitPlan): string => {
+  const { resource, database, issuerRole, workerRole, transactionRoles } = plan;
+  const logins = [plan.issuer, plan.worker].filter((login) => login !== undefined);
+  // A reused controller login can be from another database.
+  const connecting = new Set([issuerRole, ...logins.map(({ role }) => role)]);
+  return [
+    section("The new login roles.", toScript(logins.length === 0 ? [] : [createLogins(logins, resource)])),
+    section("Access to the database.", toScript([...connecting].map((role) => grantConnect(database, role)))),
+    section(
+      "The controller records each new token.",
+      toScript([grantTo("grant fenceline_issuer", issuerRole)]),
+    ),
+    section(
+      "The application presents the tokens of this resource, and of no other.",
+      toScript(transactionRoles.length === 0 ? [] : [addTransactionRoles(resource, transactionRoles)]),
+    ),
+    workerRole === undefined ? "" : renderTables(plan, workerRole),
+  ].join("");
+};
+
 const transaction = (purpose: string, script: string): string => `-- ${purpose}
 -- Run it with psql, as a superuser or as the owner of the tables with CREATEROLE. It can be run again.
 \\set ON_ERROR_STOP on
@@ -86,7 +96,10 @@ ${beginSetup}${script}commit;
 
 /** The scripts by file name. `setup.sql` repeats the others, because psql cannot find included files when it is piped. */
 export const renderScripts = (plan: InitPlan) => {
-  const schema = section("The roles and schema of the guard, if the database lacks them.", schemaScript());
+  const schema = section(
+    "The roles and schema of the guard, if the database lacks them.",
+    schemaScript(plan.transactionRoles.length > 0),
+  );
   const guard = renderGuardSql(plan);
   return {
     "setup.sql": transaction(
@@ -98,7 +111,7 @@ export const renderScripts = (plan: InitPlan) => {
       schema,
     ),
     "guard.sql": transaction(
-      `Guards the tables of ${plan.resource}, after schema.sql. Editing this file does not change setup.sql.`,
+      `${plan.tables.length > 0 ? "Guards the tables" : "Fences the transactions"} of ${plan.resource}, after schema.sql. Editing this file does not change setup.sql.`,
       guard,
     ),
   };
