@@ -2,7 +2,7 @@ import asyncio
 import os
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from threading import Event
 from urllib.request import urlopen
 
@@ -33,6 +33,17 @@ def test_a_forked_child_neither_releases_nor_keeps_the_lock(key):
         worker.kill()
         with lock("shop/accounts", key, waitSeconds=60) as held:
             assert held.is_held
+
+
+def test_a_lock_logs_the_missing_table_that_it_waits_for(key, caplog):
+    held = Lock(f"shop/late-{key}")
+    while f'"late_{key}" does not exist' not in caplog.text:
+        assert not wait([held.granted], 0.05).done
+    with psycopg.connect(os.environ["DIRECT_URL"], user="postgres") as connection:
+        connection.execute(f"create table late_{key} (id int)")
+    held.granted.result(60)
+    assert held.is_held
+    held.release()
 
 
 def test_a_released_lock_is_unusable(key):

@@ -12,6 +12,7 @@ import java.net.Proxy;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Arrays;
@@ -19,7 +20,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
+import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.springframework.dao.DataAccessException;
@@ -63,6 +66,22 @@ class LockTest extends Fixture {
     lock.close();
     assertTrue(Thread.interrupted());
     request.acquire().close();
+  }
+
+  @Test
+  void logsTheMissingTableThatItWaitsFor() throws SQLException {
+    var messages = new CopyOnWriteArrayList<String>();
+    var logger = Logger.getLogger("dev.fenceline");
+    logger.setFilter(entry -> messages.add(entry.getMessage()));
+    var url = "jdbc:postgresql://127.0.0.1:" + System.getenv("DIRECT_PORT") + "/postgres?user=postgres";
+    try (var admin = DriverManager.getConnection(url)) {
+      var granted = CompletableFuture.supplyAsync(FENCELINE.lock("shop/late")::acquire);
+      await(() -> messages.toString().contains("\"late\" does not exist"));
+      admin.createStatement().execute("create table late (id int)");
+      granted.join().close();
+    } finally {
+      logger.setFilter(null);
+    }
   }
 
   @Test
