@@ -79,7 +79,7 @@ const suggestTables = (urlFile: string, declared: FencedResource | undefined): s
 };
 
 const banner = (
-  { found: dev, locksUrl, services, external }: Pick<Dev, "found" | "locksUrl" | "services" | "external">,
+  { found: dev, locksUrl, resources, services, external }: Dev,
   {
     folder: directory,
     keep,
@@ -97,6 +97,7 @@ const banner = (
     keep === undefined
       ? "state is in memory and is lost on exit"
       : `state is saved in ${keep}${hasVolatileLedger ? ", except the side-effect ledger (add --postgres to save it)" : ""}`;
+  const guardsTables = !transactions || resources.some(({ spec }) => spec.boundary.postgresql?.tables);
   const facts = [
     ["coordinator", dev.server],
     ["locks on demand", `FENCELINE_LOCKS_URL=${locksUrl}`],
@@ -109,6 +110,9 @@ const banner = (
       `${where} (guards added here ${keep === undefined ? "are removed on exit" : "stay, because of --keep"})`,
     ]) ?? [["database", "none (using the in-memory scratch boundary)"]]),
     ...(dev.databaseUrlFile === undefined ? [] : [["database URL", dev.databaseUrlFile]]),
+    ...(dev.webDatabaseUrlFile === undefined || !guardsTables
+      ? []
+      : [["web URL", `${dev.webDatabaseUrlFile} (writes guarded tables without a token; not for workers)`]]),
     ...(dev.adminDatabaseUrlFile === undefined
       ? []
       : [["admin URL", `${dev.adminDatabaseUrlFile} (to change guarded tables; not for workers)`]]),

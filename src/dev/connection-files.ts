@@ -19,6 +19,7 @@ const listLeftovers = (folder: string): string[] => {
       "locksUrlFile",
       "databaseUrlFile",
       "adminDatabaseUrlFile",
+      "webDatabaseUrlFile",
     ].flatMap((field) => (typeof found[field] === "string" ? [path.basename(found[field])] : []));
     const certificates = names.includes("database-url")
       ? ["sslrootcert", "sslcert", "sslkey"].map((name) => `database-${name}.pem`)

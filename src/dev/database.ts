@@ -15,6 +15,8 @@ export interface DevDatabase {
   login: DatabaseLogin;
   /** For the user's programs. */
   worker: DatabaseLogin;
+  /** For programs that write guarded tables without a token. Only `--postgres` creates such a role. */
+  web?: DatabaseLogin;
   /** Started by `--postgres`, so it needs no cleanup. */
   embedded?: true;
 }

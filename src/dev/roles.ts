@@ -5,6 +5,7 @@
  * | --- | --- | --- |
  * | `developer` | workers | what it creates, until a table is guarded |
  * | `fenceline_dev_owner` | `developer`, for the duration of a migration statement | guarded tables |
+ * | `fenceline_dev_web` | the web tier, which writes without a token | nothing |
  * | `postgres` | the controller | the guard, and the schemas of guarded tables |
  */
 import { createHash } from "node:crypto";
@@ -126,6 +127,28 @@ const createLoanTriggers = `do $do$ begin
     .join("\n")}
 end $do$`;
 
+const webRole = "fenceline_dev_web";
+
+/**
+ * `fenceline_migrator` exempts the role from every guard, whichever roles a manifest lists. It is no worker, and has no
+ * access to the schema fenceline, so it is not a bypass.
+ */
+const createWebRole = `do $do$ declare statement text; begin
+  if to_regrole('${webRole}') is not null then return; end if;
+  create role ${webRole} login in role fenceline_migrator;
+  ${["select, insert, update, delete on tables", "all on sequences", "usage on schemas"]
+    .map(
+      (privileges) =>
+        `alter default privileges for role developer, postgres, fenceline_dev_owner grant ${privileges} to ${webRole};`,
+    )
+    .join("\n")}
+  for statement in select format('grant usage on schema %I to ${webRole};
+      grant select, insert, update, delete on all tables in schema %1$I to ${webRole};
+      grant all on all sequences in schema %1$I to ${webRole}', nspname)
+    from pg_namespace where nspname !~ '^(pg_|(information_schema|fenceline|fenceline_dev)$)'
+  loop execute statement; end loop;
+end $do$`;
+
 const guardedTables =
   "select c.* from fenceline.guarded g cross join fenceline.members(g.relid) m join pg_class c on c.oid = m.relid";
 const needsTransfer = "c.relowner in ('developer'::regrole, 'postgres'::regrole)";
@@ -194,13 +217,18 @@ export const prepareDatabase = (
     }
     await run(database, allowMigrations);
     if (!transactions) await run(database, createLoanTriggers);
-    // Stable across runs, and does not reveal the superuser's password.
-    const password = createHash("sha256").update(`developer:${address.password}`).digest("hex").slice(0, 32);
-    await run(database, sql`alter role developer password ${password}`);
+    await run(database, createWebRole);
+    const setPassword = async (user: string): Promise<DatabaseLogin> => {
+      // Stable across runs, and does not reveal the superuser's password.
+      const password = createHash("sha256").update(`${user}:${address.password}`).digest("hex").slice(0, 32);
+      await run(database, `alter role ${user} password ${sql`${password}`}`);
+      return toLogin({ ...address, user, password });
+    };
     return {
       where: database.where,
       login: { url },
-      worker: toLogin({ ...address, user: "developer", password }),
+      worker: await setPassword("developer"),
+      web: await setPassword(webRole),
       embedded: true,
     };
   });

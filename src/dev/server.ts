@@ -320,19 +320,20 @@ export const runServer = async (options: DevServerOptions): Promise<Dev> => {
     locksUrlFile,
     ...(options.database !== undefined && { databaseUrlFile: path.join(folder, "database-url") }),
     ...(own?.embedded && { adminDatabaseUrlFile: path.join(folder, "database-admin-url") }),
+    ...(own?.web && { webDatabaseUrlFile: path.join(folder, "database-web-url") }),
     ...(databases.length > 0 && { databases }),
   };
+  const logins = [
+    [own?.worker, found.databaseUrlFile],
+    [own?.login, found.adminDatabaseUrlFile],
+    [own?.web, found.webDatabaseUrlFile],
+  ] as const;
   const files: [string, string][] = [
     [found.caFile, ca],
     [found.tokenFile, token],
     [locksUrlFile, locks.url],
     [found.kubeconfig, renderKubeconfig(found.server, ca, token)],
-    ...(own === undefined || found.databaseUrlFile === undefined
-      ? []
-      : renderLoginFiles(own.worker, found.databaseUrlFile)),
-    ...(own === undefined || found.adminDatabaseUrlFile === undefined
-      ? []
-      : renderLoginFiles(own.login, found.adminDatabaseUrlFile)),
+    ...logins.flatMap(([login, file]) => (login && file ? renderLoginFiles(login, file) : [])),
     // Written last: its presence signals that the other files exist.
     [devFile(folder), `${JSON.stringify(found, undefined, 2)}\n`],
   ];

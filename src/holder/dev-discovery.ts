@@ -19,6 +19,8 @@ export interface DevServer {
   databaseUrlFile?: string;
   /** File containing the superuser's URL of the PostgreSQL server that it started, if any. */
   adminDatabaseUrlFile?: string;
+  /** File containing a URL of that server whose role is exempt from its guards. */
+  webDatabaseUrlFile?: string;
   /** Every database that it may modify, as `host:port/database`. */
   databases?: string[];
 }

@@ -163,6 +163,9 @@ test.each(["a new database", ...Object.keys(earlierReleases)])(
     const insert = "insert into orders (state) values ('new')";
     await expect(worker.query(insert)).rejects.toThrow("missing_fencing_token");
 
+    await using web = await openSession(await dev.readWebUrl());
+    await web.query(`begin; ${insert}; insert into office.notes default values; rollback`);
+
     // Migrations of other tables do not wait for one of a guarded table.
     await using other = await openSession(await dev.readUrl());
     await worker.query("begin; alter table orders add pending int");

@@ -196,3 +196,27 @@ test("with --keep, --transactions applies to a resource that waited for its tabl
   ]);
   await app.query("insert into items values (1)");
 }, 120_000);
+
+test("the web URL writes guarded tables without a token, and the guarantee stays Fenced", async () => {
+  await using dev = await startDev(await makeHome(), ["--postgres"]);
+  expect(dev.banner).toMatch(/web URL +\S+\/database-web-url /);
+  await using worker = await openSession(await dev.readUrl());
+  await using web = await openSession(await dev.readWebUrl());
+  await worker.query(`create table orders (id serial); create table accounts (id serial);
+    create schema office; create table office.notes (id serial)`);
+  await using orders = await dev.acquire("shop/orders");
+  await using account = await dev.acquire("shop/accounts", "1");
+  expect([orders.guarantee, account.guarantee]).toEqual(["Fenced", "Fenced"]);
+  await worker.query("alter table orders add line serial");
+  for (const table of ["orders", "accounts", "office.notes"])
+    await web.query(
+      `insert into ${table} default values; update ${table} set id = id + 1; delete from ${table}`,
+    );
+  expect(await stateOf(worker.query("insert into orders default values"))).toBe("FNC02");
+  const denied = [
+    "table fenceline.mark",
+    "drop table orders",
+    `select fenceline.enter('shop/orders', ${orders.token})`,
+  ];
+  for (const text of denied) expect([text, await stateOf(web.query(text))]).toEqual([text, "42501"]);
+}, 120_000);

@@ -34,6 +34,7 @@ export const startDev = async (home: string, flags: string[], stdin = "", stderr
     run,
     readUrl: () => readFile(found.databaseUrlFile ?? "", "utf8"),
     readAdminUrl: () => readFile(found.adminDatabaseUrlFile ?? "", "utf8"),
+    readWebUrl: () => readFile(found.webDatabaseUrlFile ?? "", "utf8"),
     acquire: (resource: string, key?: string) =>
       acquire(client, resource, { waitMs: 40_000, ...(key !== undefined && { key }) }),
     async [Symbol.asyncDispose]() {
