@@ -107,6 +107,17 @@ test("upgrades schema 5 around a transaction that reads the key marks, and keeps
   expect(await migrate(installer)).toEqual([]);
 });
 
+test("a superuser's upgrade adds no DDL guard to the tables of other resources", async () => {
+  const db = await create();
+  const installer = openServer(shared, "postgres", db.name);
+  onTestFinished(() => installer.end());
+  await migrate(installer, migrations.slice(0, 7), undefined, { ddlGuard: "skip" });
+  await db.run("select fenceline.guard('items', 'shop/items')");
+  await (await db.generate(firstStep)).apply();
+  expect(await db.query("@owner", "alter table items alter id type bigint")).toBe("");
+  expect(await db.query("postgres", "select count(*) from pg_event_trigger")).toBe("0");
+});
+
 test("the second step keeps the login and the holder, and its printed commands end with an enforced guard", async () => {
   const db = await create();
   const first = await db.generate(firstStep);
@@ -116,6 +127,8 @@ test("the second step keeps the login and the holder, and its printed commands e
     "add --transaction-role @owner",
   );
   await expect(db.generate(`${secondStep} --key-column id`)).rejects.toThrow("has no keys");
+  const narrow = await db.generate(`${resource} --table orders`);
+  expect(narrow.output).toContain("add --copy-privileges @owner");
   const second = await db.generate(secondStep);
   expect(second.list("Secret").map(({ metadata }) => metadata.name)).toEqual(["fenceline-orders-worker"]);
   expect(second.list("FencedResource")[0].spec).toEqual({

@@ -51,6 +51,12 @@ const describeTables = (request: InitRequest, workerRole: string, found: Survey)
   const others = found.writers.filter((role) => role !== workerRole && !(allRoles && role === migrationRole));
   return [
     ...describeOtherWorkers(request, workerRole, found),
+    // Fenced transactions can write any table, so the job probably uses others.
+    ...(transactionRoles.length > 0 && copyPrivileges === undefined && !found.roles.includes(workerRole)
+      ? [
+          `${workerRole} can access only the named tables. For the application's privileges, add ${listChoices("--copy-privileges", transactionRoles)}`,
+        ]
+      : []),
     ...note(
       allRoles
         ? "These roles can write today, and will need a token and fenceline_worker"
