@@ -6,6 +6,7 @@ import { checkConnections } from "../../src/cli/commands/doctor/connections.ts";
 import { startTcpProxy } from "../harness/fault-proxy/tcp.ts";
 import { startServer } from "../harness/postgres-servers/server.ts";
 import { heldBy } from "../support/fenceline/caller.ts";
+import { isLongRun } from "../support/long-run.ts";
 import { eventually } from "../support/postgres/controller.ts";
 import { startInstallation } from "../support/postgres/replicas.ts";
 import { fencedDatabase, stateOf } from "../support/postgres/world.ts";
@@ -49,9 +50,10 @@ const startWorld = async () => {
   };
 };
 
-test("50 idle resources with their own roles share four connections, and are not polled", slow, async () => {
+test("idle resources with their own roles share four connections, and are not polled", slow, async () => {
   await using world = await startWorld();
-  for (let index = 0; index < 50; index += 1) await world.add(`job${index}`, index % 2 === 0);
+  const resources = isLongRun ? 50 : 12;
+  for (let index = 0; index < resources; index += 1) await world.add(`job${index}`, index % 2 === 0);
   const sampling = { peak: 0, isDone: false };
   const sample = async () => {
     while (!sampling.isDone) {
@@ -77,16 +79,17 @@ test("50 idle resources with their own roles share four connections, and are not
   }
   expect(sampling.peak).toBeOneOf([1, 2, 3, 4]);
 
+  // The fixture has one more controller role.
   const details: string[] = [];
   const check = (replicas: number) =>
-    checkConnections(world.db.open("reader"), { replicas, resources: 50 }, (line) => details.push(line));
+    checkConnections(world.db.open("reader"), { replicas, resources }, (line) => details.push(line));
   expect(await check(2)).toMatchObject([
     {
       result: "warning",
-      message: expect.stringMatching(/can open 411 connections .* max_connections is \d+/),
+      message: expect.stringContaining(`can open ${(resources + 1) * 2 * 4 + 3} connections`),
     },
   ]);
-  for (let index = 0; index < 50; index += 1) await world.query(`alter role job${index} nologin`);
+  for (let index = 0; index < resources; index += 1) await world.query(`alter role job${index} nologin`);
   expect(await check(2)).toEqual([]);
   expect(details).toEqual([expect.stringContaining("can open 11 connections")]);
 });

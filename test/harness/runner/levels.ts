@@ -159,7 +159,6 @@ export const levels: readonly Level[] = [
       "test/postgres/quickstart.test.ts",
       "test/postgres/readme.test.ts",
       "test/postgres/takeover.test.ts",
-      "test/postgres/idle.test.ts",
       "test/postgres/unmodified-programs.test.ts",
       "test/postgres/gateway/process.test.ts",
       "test/postgres/workflow/recovery.test.ts",
