@@ -15,7 +15,7 @@ const slow = { timeout: 180_000 };
 
 const startWorld = async () => {
   await using stack = new AsyncDisposableStack();
-  const server = stack.use(await startServer(inject("postgres")));
+  const server = stack.use(await startServer(inject("postgres"), { settings: { max_connections: "100" } }));
   const db = stack.use(await fencedDatabase(server));
   const proxy = stack.use(await startTcpProxy({ target: { host: "127.0.0.1", port: server.port } }));
   const installation = stack.use(await startInstallation());
