@@ -17,6 +17,7 @@ database = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "CONN
 aliases = {url: database | {"OPTIONS": conninfo_to_dict(url) | {"pool": {"min_size": 2}}} for url in URLS}
 serializable = conninfo_to_dict(URLS[0]) | {"isolation_level": psycopg.IsolationLevel.SERIALIZABLE}
 aliases["serializable"] = database | {"OPTIONS": serializable}
+aliases[os.environ["APP_URL"]] = database | {"OPTIONS": conninfo_to_dict(os.environ["APP_URL"]) | {"pool": True}}
 settings.configure(DATABASES=aliases | {"default": aliases[URLS[0]]})
 django.setup()
 

@@ -32,17 +32,25 @@ export const pytest = [
 
 const schema = `create role fenceline_worker;
   create role worker login in role fenceline_worker;
+  create role auditor login in role fenceline_worker;
+  create role app login;
+  create role visitor login;
   alter default privileges grant all on tables to worker;
+  create table audits (id text);
+  create table entries (id text, item text);
+  alter table entries owner to app;
   create table accounts (id text primary key, balance integer not null);
   create table reports (id text)`;
 
-const postgresql = (...tables: object[]) => {
+const managed = (fields: object) => {
   const secretRef = { name: "database" };
   return {
     type: "PostgreSQL",
-    postgresql: { secretRef, adminSecretRef: secretRef, manage: true, connectionTokens: true, tables },
+    postgresql: { secretRef, adminSecretRef: secretRef, manage: true, ...fields },
   };
 };
+
+const postgresql = (...tables: object[]) => managed({ connectionTokens: true, tables });
 
 const formatManifests = (upstream: string): string => {
   const checkpointTables = ["checkpoints", "checkpoint_blobs", "checkpoint_writes"];
@@ -53,6 +61,8 @@ const formatManifests = (upstream: string): string => {
       keys: {},
       boundary: postgresql(...checkpointTables.map((name) => ({ name, keyColumn: "thread_id" }))),
     },
+    entries: { keys: {}, boundary: managed({ transactionRoles: ["app"] }) },
+    audits: { boundary: managed({ tables: [{ name: "audits" }], roles: ["auditor"] }) },
     payments: { keys: {}, boundary: { type: "Gateway", gateway: { upstream, profile: "none" } } },
     advisory: { keys: {}, boundary: { type: "None" } },
   })
@@ -86,6 +96,7 @@ export const runSuite = async (files: string[]): Promise<string> => {
   return await runPython([...pytest, "-rfEP", "--durations=5", `--basetemp=${directory}/pytest`, ...paths], {
     DEV_COMMAND: JSON.stringify([...cli, "dev", "--database-url-file", urlFile, "-f", manifests]),
     DIRECT_URL: server.url("worker"),
+    APP_URL: server.url("app"),
     PGBOUNCER_URL: server.url("worker").replace(`:${server.port}`, `:${bouncer.port}`),
     CRASH_URL: crash.url,
     PYTEST_ADDOPTS: process.env["PYTEST_ADDOPTS"],

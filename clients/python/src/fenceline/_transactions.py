@@ -1,5 +1,6 @@
 """The steps of a fenced transaction that all database integrations share."""
 
+import logging
 import time
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import suppress
@@ -11,13 +12,49 @@ MAX_REOPEN_SECONDS = 60
 
 # A read-only transaction needs no token, and PostgreSQL would reject the guard's row lock in it.
 _IF_WRITABLE = " where current_setting('transaction_read_only') = 'off'"
-_ENTER = "select fenceline.enter({}, {})" + _IF_WRITABLE
-_ENTER_KEY = "select fenceline.enter_key({}, {}, {})" + _IF_WRITABLE
+# The setting fenceline.entered lasts exactly as long as the guard's lock: a commit or a rollback discards both.
+_RESULTS = ", set_config('fenceline.entered', 'on', true), current_setting('fenceline.warning', true)"
+_ENTER = "select fenceline.enter({}, {})" + _RESULTS + _IF_WRITABLE
+_ENTER_KEY = "select fenceline.enter_key({}, {}, {})" + _RESULTS + _IF_WRITABLE
+_FIND_UNFENCED = "select 1" + _IF_WRITABLE + " and current_setting('fenceline.entered', true) is distinct from 'on'"
 
 # This clears an error before the application uses the transaction. The error has reset the isolation level.
 RESTART = "rollback and chain"
 
 Values = tuple[str | int, ...]
+Row = Sequence[Any] | None
+
+# These run a statement, and return its first row.
+Execute = Callable[[str, Values], Row]
+AsyncExecute = Callable[[str, Values], Awaitable[Row]]
+
+_warnings: dict[str, object] = {}
+
+
+def _warn_once(message: str) -> None:
+    """Logs, because a filter can turn warnings.warn() into an error. setdefault() is atomic."""
+    call = object()
+    if _warnings.setdefault(message, call) is call:
+        logging.getLogger("fenceline").warning("%s", message)
+
+
+def execute_on(cursor: Any) -> Execute:
+    """Adapts a DB-API cursor whose rows are tuples."""
+
+    def execute(sql: str, values: Values) -> Any:
+        cursor.execute(sql, values)
+        return cursor.fetchone() if cursor.description else None
+
+    return execute
+
+
+def has_guarantee(held: Lock, guarantee: str) -> bool:
+    return any(one.get("guarantee") == guarantee for one in held._grant.get("locks", []))
+
+
+def is_transactional(held: Lock) -> bool:
+    """Whether the tables may lack a trigger, which would reject a write without a token."""
+    return has_guarantee(held, "Transactional")
 
 
 def _name_isolation(level: object) -> str | None:
@@ -27,8 +64,8 @@ def _name_isolation(level: object) -> str | None:
     return name if name in by_number.values() else by_number.get(name)
 
 
-def _plan_entry(held: Lock, isolation: object) -> Generator[tuple[str, Values], None, None]:
-    """Yields statements with {} for each value. The caller throws a statement's error into the generator."""
+def _plan_entry(held: Lock, isolation: object) -> Generator[tuple[str, Values], Row, None]:
+    """Yields statements with {} for each value. The caller sends each statement's row, or throws its error."""
     held._require_usable()
     held._translates_errors = True
     granted = held._grant.get("locks", [])
@@ -39,7 +76,9 @@ def _plan_entry(held: Lock, isolation: object) -> Generator[tuple[str, Values], 
         try:
             for one in locks:
                 resource, token = one["resource"], int(one["token"])
-                yield (_ENTER_KEY, (resource, one["key"], token)) if "key" in one else (_ENTER, (resource, token))
+                row = yield (_ENTER_KEY, (resource, one["key"], token)) if "key" in one else (_ENTER, (resource, token))
+                if row and row[-1]:
+                    _warn_once(row[-1])
             return
         except Exception as error:
             names = ", ".join(one["resource"] for one in granted)
@@ -60,6 +99,13 @@ def _plan_entry(held: Lock, isolation: object) -> Generator[tuple[str, Values], 
                 case "FNC07":
                     detail = f"the guard of {names} is closed after a database restart or restore: run `fenceline why`"
                     raise LockError("boundary_closed", detail) from error
+                case "42501":
+                    # Programs catch the driver's error, so it is not replaced.
+                    _warn_once(
+                        f"the database role may not present the tokens of {one['resource']} (42501): add it to "
+                        "spec.boundary.postgresql.transactionRoles, or connect as a member of fenceline_worker"
+                    )
+                    raise
                 case _:
                     raise
         yield RESTART, ()
@@ -68,27 +114,22 @@ def _plan_entry(held: Lock, isolation: object) -> Generator[tuple[str, Values], 
         held._require_usable()
 
 
-def enter(
-    held: Lock, execute: Callable[[str, Values], object], isolation: object, placeholders: Sequence[str] = ("%s",) * 3
-) -> None:
+def enter(held: Lock, execute: Execute, isolation: object, placeholders: Sequence[str] = ("%s",) * 3) -> None:
     """Presents the tokens of `held` at the start of a transaction. `isolation` is the driver's isolation level."""
     plan = _plan_entry(held, isolation)
     with suppress(StopIteration):
         sql, values = next(plan)
         while True:
             try:
-                execute(sql.format(*placeholders), values)
+                row = execute(sql.format(*placeholders), values)
             except Exception as error:
                 sql, values = plan.throw(error)
             else:
-                sql, values = next(plan)
+                sql, values = plan.send(row)
 
 
 async def async_enter(
-    held: Lock,
-    execute: Callable[[str, Values], Awaitable[object]],
-    isolation: object,
-    placeholders: Sequence[str] = ("%s",) * 3,
+    held: Lock, execute: AsyncExecute, isolation: object, placeholders: Sequence[str] = ("%s",) * 3
 ) -> None:
     """Like enter(), for asyncio."""
     plan = _plan_entry(held, isolation)
@@ -96,17 +137,33 @@ async def async_enter(
         sql, values = next(plan)
         while True:
             try:
-                await execute(sql.format(*placeholders), values)
+                row = await execute(sql.format(*placeholders), values)
             except Exception as error:
                 sql, values = plan.throw(error)
             else:
-                sql, values = next(plan)
+                sql, values = plan.send(row)
 
 
-def prepare_commit(held: Lock) -> None:
-    """Raises if the lock has ended, so that the caller rolls back."""
+def prepare_commit(held: Lock, execute: Execute) -> None:
+    """Raises if the lock has ended or the transaction is not fenced, so that the caller rolls back."""
     held._require_usable()
-    held._record_commit()
+    _allow_commit(held, execute(_FIND_UNFENCED, ()) if is_transactional(held) else None)
+
+
+async def async_prepare_commit(held: Lock, execute: AsyncExecute) -> None:
+    """Like prepare_commit(), for asyncio."""
+    held._require_usable()
+    _allow_commit(held, await execute(_FIND_UNFENCED, ()) if is_transactional(held) else None)
+
+
+def _allow_commit(held: Lock, unfenced: Row) -> None:
+    held._record_commit()  # The application may have ended the transaction with its own commit.
+    if unfenced:
+        raise LockError(
+            "unfenced_transaction",
+            "the block ended its own transaction, so its later statements had no token: check what it stored, "
+            "and replace its commit or rollback with a savepoint or another block",
+        )
 
 
 def require_type(value: object, expected: type[Any]) -> None:

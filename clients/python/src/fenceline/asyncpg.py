@@ -8,7 +8,7 @@ from typing import Any
 
 from asyncpg.pool import Pool, PoolConnectionProxy
 from fenceline import Lock
-from fenceline._transactions import async_enter, prepare_commit, require_type
+from fenceline._transactions import Values, async_enter, async_prepare_commit, require_type
 
 
 @asynccontextmanager
@@ -17,10 +17,12 @@ async def transaction(held: Lock, pool: Pool[Any], **options: Any) -> AsyncItera
 
     `options` are those of asyncpg's Connection.transaction(), such as `isolation`.
     """
+
+    async def execute(sql: str, values: Values) -> Any:
+        return await connection.fetchrow(sql, *values)
+
     require_type(pool, Pool)
     async with pool.acquire() as connection, connection.transaction(**options):
-        await async_enter(
-            held, lambda sql, values: connection.execute(sql, *values), options.get("isolation"), ["$1", "$2", "$3"]
-        )
+        await async_enter(held, execute, options.get("isolation"), ["$1", "$2", "$3"])
         yield connection
-        prepare_commit(held)
+        await async_prepare_commit(held, execute)

@@ -10,7 +10,7 @@ from django.db.models import Model
 from django.db.models.signals import post_init, pre_save
 from django.dispatch import receiver
 from fenceline import Lock, LockError
-from fenceline._transactions import enter, prepare_commit, require_fresh
+from fenceline._transactions import Row, Values, enter, execute_on, prepare_commit, require_fresh
 
 
 class _OpenBlocks(local):
@@ -29,6 +29,14 @@ def atomic(held: Lock, using: str = DEFAULT_DB_ALIAS) -> Iterator[None]:
 
     Raises LockError inside another transaction, which could read before the grant and commit after the release.
     """
+
+    def execute(sql: str, values: Values) -> Row:
+        # Django allows no query in a block that it will roll back.
+        if transaction.get_rollback(using):
+            return None
+        with connections[using].cursor() as cursor:
+            return execute_on(cursor)(sql, values)
+
     if not transaction.get_autocommit(using):
         raise LockError(
             "open_transaction",
@@ -36,14 +44,13 @@ def atomic(held: Lock, using: str = DEFAULT_DB_ALIAS) -> Iterator[None]:
             "and use non_atomic_requests with ATOMIC_REQUESTS and TransactionTestCase in tests",
         )
     with transaction.atomic(using):
-        with connections[using].cursor() as cursor:
-            enter(held, cursor.execute, connections[using].connection.isolation_level)
+        enter(held, execute, connections[using].connection.isolation_level)
         _blocks.by_alias[using] = held, set()
         try:
             yield
         finally:
             del _blocks.by_alias[using]
-        prepare_commit(held)
+        prepare_commit(held, execute)
 
 
 def _identify_row(instance: Model) -> tuple[str, str]:

@@ -9,8 +9,18 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Any
 
 from fenceline import Lock
-from fenceline._transactions import async_enter, enter, prepare_commit, require_type
+from fenceline._transactions import (
+    Row,
+    Values,
+    async_enter,
+    async_prepare_commit,
+    enter,
+    execute_on,
+    prepare_commit,
+    require_type,
+)
 from psycopg import AsyncCursor, Cursor
+from psycopg.rows import tuple_row
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 
@@ -19,19 +29,24 @@ def transaction(held: Lock, pool: ConnectionPool[Any]) -> Iterator[Cursor[Any]]:
     """Runs the block in one transaction under the tokens of `held`. Raises LockLost and rolls back after a loss."""
     require_type(pool, ConnectionPool)
     with pool.connection() as connection, connection.transaction(), connection.cursor() as cursor:
-        # The pool's cursor_factory may use other placeholders.
-        with Cursor(connection) as standard:
-            enter(held, standard.execute, connection.isolation_level)
-        yield cursor
-        prepare_commit(held)
+        # The pool's cursor_factory may use other placeholders, and its row_factory other rows.
+        with Cursor(connection, row_factory=tuple_row) as standard:
+            enter(held, execute_on(standard), connection.isolation_level)
+            yield cursor
+            prepare_commit(held, execute_on(standard))
 
 
 @asynccontextmanager
 async def async_transaction(held: Lock, pool: AsyncConnectionPool[Any]) -> AsyncIterator[AsyncCursor[Any]]:
     """Like transaction(), for asyncio."""
+
+    async def execute(sql: str, values: Values) -> Row:
+        async with AsyncCursor(connection, row_factory=tuple_row) as standard:
+            await standard.execute(sql, values)
+            return await standard.fetchone() if standard.description else None
+
     require_type(pool, AsyncConnectionPool)
     async with pool.connection() as connection, connection.transaction(), connection.cursor() as cursor:
-        async with AsyncCursor(connection) as standard:
-            await async_enter(held, standard.execute, connection.isolation_level)
+        await async_enter(held, execute, connection.isolation_level)
         yield cursor
-        prepare_commit(held)
+        await async_prepare_commit(held, execute)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from fenceline import Lock
-from fenceline._transactions import enter, prepare_commit, require_type
+from fenceline._transactions import enter, execute_on, prepare_commit, require_type
 from psycopg2.extensions import cursor as Cursor
 from psycopg2.pool import AbstractConnectionPool, SimpleConnectionPool, ThreadedConnectionPool
 
@@ -15,9 +15,10 @@ def transaction(held: Lock, pool: ThreadedConnectionPool | SimpleConnectionPool)
     require_type(pool, AbstractConnectionPool)
     connection = pool.getconn()
     try:
-        with connection, connection.cursor() as cursor:
-            enter(held, cursor.execute, connection.isolation_level)
+        # The pool's cursor_factory may return other rows.
+        with connection, connection.cursor() as cursor, Cursor(connection) as standard:
+            enter(held, execute_on(standard), connection.isolation_level)
             yield cursor
-            prepare_commit(held)
+            prepare_commit(held, execute_on(standard))
     finally:
         pool.putconn(connection)
