@@ -14,9 +14,16 @@ import { root } from "../../harness/runner/levels.ts";
 const setupSql = `
   create role fenceline_worker;
   create role worker login in role fenceline_worker;
+  create role app login;
+  create role auditor login in role fenceline_worker;
+  create table entries (id text, item text, primary key (id, item));
+  alter table entries owner to app;
+  create table audits (item text);
   create table stock (id text, item text, primary key (id, item));
   create table reports (item text);
   grant select, insert, update, delete on stock, reports to worker`;
+
+const managed = "secretRef: { name: database }, adminSecretRef: { name: database }, manage: true";
 
 const renderResources = (upstream: string) => `
 apiVersion: fenceline.dev/v1alpha1
@@ -31,10 +38,25 @@ kind: FencedResource
 metadata: { name: unguarded, namespace: shop }
 spec:
   lease: { durationSeconds: 600 }
-  boundary: { type: None }`;
+  boundary: { type: None }
+---
+apiVersion: fenceline.dev/v1alpha1
+kind: FencedResource
+metadata: { name: entries, namespace: shop }
+spec:
+  keys: {}
+  lease: { durationSeconds: 600 }
+  boundary: { type: PostgreSQL, postgresql: { ${managed}, transactionRoles: [app] } }
+---
+apiVersion: fenceline.dev/v1alpha1
+kind: FencedResource
+metadata: { name: audits, namespace: shop }
+spec:
+  lease: { durationSeconds: 600 }
+  boundary: { type: PostgreSQL, postgresql: { ${managed}, tables: [{ name: audits }], roles: [auditor] } }`;
 
 /** Expires the lease of a key without notifying its holder, as if the whole pod were frozen. */
-const expireLease = async (devDirectory: string, key: string): Promise<void> => {
+const expireLease = async (devDirectory: string, name: string, key: string): Promise<void> => {
   const read = (file: string) => readFile(path.join(devDirectory, file), "utf8");
   const { server } = JSON.parse(await read("dev.json"));
   const dispatcher = new Agent({ connect: { ca: await read("ca.crt") } });
@@ -43,7 +65,7 @@ const expireLease = async (devDirectory: string, key: string): Promise<void> => 
       dispatcher,
       method: "POST",
       headers: { authorization: `Bearer ${await read("token")}`, "content-type": "application/json" },
-      body: JSON.stringify({ holder: "shop/stock", key }),
+      body: JSON.stringify({ holder: `shop/${name}`, key }),
     });
     expect([statusCode, await body.text()]).toEqual([200, expect.stringContaining(key)]);
   }
@@ -57,8 +79,8 @@ const runJUnit = async (directory: string): Promise<void> => {
   await database.admin((client) => client.query(setupSql));
   await using bouncer = await startBouncer(lab, database, 2);
   using control = await serve(async ({ url = "" }, _body, response) => {
-    const [, action, key = ""] = url.split("/");
-    if (action === "expire") await expireLease(file("dev"), key);
+    const [, action, name = "", key = ""] = url.split("/");
+    if (action === "expire") await expireLease(file("dev"), name, key);
     if (action === "restart") await database.restart();
     response.end(action);
   });

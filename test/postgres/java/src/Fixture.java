@@ -26,7 +26,7 @@ abstract class Fixture {
 
   /** The holder is not notified, so only the guard can stop it. */
   void expireLease() {
-    control("/expire/" + key);
+    control("/expire/stock/" + key);
   }
 
   /** While the calling job is paused, a successor in the same process and pool writes "new". */

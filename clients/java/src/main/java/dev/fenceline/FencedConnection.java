@@ -2,17 +2,22 @@ package dev.fenceline;
 
 import java.lang.reflect.Method;
 import java.sql.Connection;
+import java.sql.DatabaseMetaData;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.List;
+import java.util.Set;
 import java.util.function.Supplier;
 
 /** A borrowed connection. Its locks are fixed when it is borrowed, so it can never present a newer token. */
 final class FencedConnection {
+  private static final Set<String> ROW_WRITES = Set.of("insertRow", "updateRow", "deleteRow");
+
   private final SqlCall<Connection> pool;
   private final Supplier<List<Lock>> callerLocks;
   private final List<Lock> locks;
+  private final boolean isTransactional;
   private final Connection target;
   private final Connection proxy;
   private boolean hasEntered;
@@ -23,6 +28,7 @@ final class FencedConnection {
     this.callerLocks = callerLocks;
     locks = callerLocks.get();
     locks.forEach(Lock::check);
+    isTransactional = locks.stream().anyMatch(Lock::isTransactional);
     target = pool.call();
     proxy = JdbcProxy.create(Connection.class, target, (method, arguments, proceed) ->
         wrap(method, locks.isEmpty() ? proceed.call() : reportLoss(() -> intercept(method, arguments, proceed))));
@@ -54,6 +60,9 @@ final class FencedConnection {
         if (!target.getAutoCommit()) {
           checkCaller();
           enter();
+        } else if (isTransactional && "unwrap".equals(method.getName())) {
+          throw new IllegalStateException("cannot unwrap a connection in autocommit mode, because its writes would "
+              + "have no token: unwrap it inside a transaction");
         }
       }
       case "createStatement", "prepareStatement", "prepareCall" -> locks.forEach(Lock::check);
@@ -72,9 +81,15 @@ final class FencedConnection {
       });
     }
     // A session can also be terminated between the fetches of a cursor.
-    if (result != null && source.getReturnType() == ResultSet.class && !locks.isEmpty()) {
-      return JdbcProxy.create(
-          ResultSet.class, result, (method, arguments, proceed) -> wrap(method, reportLoss(proceed)));
+    if (result instanceof ResultSet rows && source.getReturnType() == ResultSet.class && !locks.isEmpty()) {
+      return JdbcProxy.create(ResultSet.class, rows, (method, arguments, proceed) ->
+          ROW_WRITES.contains(method.getName())
+              ? execute(rows.getStatement(), proceed)
+              : wrap(method, reportLoss(proceed)));
+    }
+    if (isTransactional && source.getReturnType() == DatabaseMetaData.class) {
+      return JdbcProxy.create(DatabaseMetaData.class, result, (method, arguments, proceed) ->
+          "getConnection".equals(method.getName()) ? proxy : wrap(method, proceed.call()));
     }
     return result;
   }
@@ -132,14 +147,17 @@ final class FencedConnection {
     }
   }
 
-  /** Rolls back after a loss, even if the application has caught the first exception. */
-  private void prepareCommit() {
-    hasEntered = false;
+  /** Rolls back after a loss, even if the application has caught the first exception, and after an unfenced write. */
+  private void prepareCommit() throws SQLException {
     try {
       locks.forEach(Lock::check);
-    } catch (LockLostException loss) {
-      rollBackAfter(loss);
-      throw loss;
+      if (isTransactional && !target.getAutoCommit()) {
+        Guard.requireFenced(target, hasEntered);
+      }
+      hasEntered = false;
+    } catch (FencelineException | SQLException error) {
+      rollBackAfter(error);
+      throw error;
     }
   }
 

@@ -11,7 +11,10 @@ public class FencelineException extends RuntimeException {
     this.code = code;
   }
 
-  /** The agent's code, such as {@code busy}, or {@code unreachable}, {@code boundary_closed} or {@code interrupted}. */
+  /**
+   * The agent's code, such as {@code busy}, or {@code unreachable}, {@code boundary_closed}, {@code interrupted} or
+   * {@code unfenced_transaction}.
+   */
   public String code() {
     return code;
   }

@@ -8,7 +8,7 @@ import java.util.Optional;
  * The fencing token of one resource or key.
  *
  * @param resource {@code namespace/name}
- * @param guarantee {@code Fenced}, {@code Idempotent} or {@code Advisory}
+ * @param guarantee {@code Fenced}, {@code Transactional}, {@code Idempotent} or {@code Advisory}
  * @param gatewayUrl the base URL for a provider SDK, if the resource's boundary is a gateway
  */
 public record Grant(String resource, Optional<String> key, long token, String guarantee, Optional<URI> gatewayUrl) {

@@ -1,5 +1,6 @@
 package dev.fenceline;
 
+import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -7,6 +8,8 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** Presents tokens to the PostgreSQL guard, and recognizes the errors that mean a loss. */
 final class Guard {
@@ -14,8 +17,10 @@ final class Guard {
       Map.of("FNC01", "stale_fencing_token", "FNC04", "token_never_issued");
   private static final String UNKNOWN_RESOURCE = "FNC03";
   private static final String CLOSED = "FNC07";
+  private static final String INSUFFICIENT_PRIVILEGE = "42501";
   private static final Duration MAX_REOPEN_WAIT = Duration.ofSeconds(60);
   private static final Duration POLL_INTERVAL = Duration.ofSeconds(1);
+  private static final Set<String> WARNINGS = ConcurrentHashMap.newKeySet();
 
   private Guard() {}
 
@@ -75,6 +80,22 @@ final class Guard {
     }
   }
 
+  /**
+   * Throws unless the open transaction has the tokens. Without {@code hasEntered}, one that has written nothing also
+   * passes.
+   */
+  static void requireFenced(Connection connection, boolean hasEntered) throws SQLException {
+    var sql = "select current_setting('fenceline.entered', true), pg_current_xact_id_if_assigned()";
+    try (var statement = connection.prepareStatement(sql); var row = statement.executeQuery()) {
+      row.next();
+      if (!"on".equals(row.getString(1)) && (hasEntered || row.getString(2) != null)) {
+        throw new FencelineException("unfenced_transaction", "cannot commit a transaction without its tokens: "
+            + "end transactions with commit() or rollback() instead of SQL, unwrap the connection in each one, "
+            + "and do not write on a read-only connection", null);
+      }
+    }
+  }
+
   static void throwIfRejected(Lock lock, SQLException error) {
     var reason = LOSS_REASONS.get(sqlState(error));
     if (reason != null) {
@@ -114,7 +135,9 @@ final class Guard {
   }
 
   private static void enterGrant(Connection connection, Grant grant) throws SQLException {
-    var sql = grant.key().isPresent() ? "select fenceline.enter_key(?, ?, ?)" : "select fenceline.enter(?, ?)";
+    // The setting fenceline.entered lasts exactly as long as the guard's lock: a commit or a rollback discards both.
+    var sql = (grant.key().isPresent() ? "select fenceline.enter_key(?, ?, ?)" : "select fenceline.enter(?, ?)")
+        + ", set_config('fenceline.entered', 'on', true), current_setting('fenceline.warning', true) as warning";
     try (var statement = connection.prepareStatement(sql)) {
       var index = 1;
       statement.setString(index++, grant.resource());
@@ -122,7 +145,23 @@ final class Guard {
         statement.setString(index++, grant.key().get());
       }
       statement.setLong(index, grant.token());
-      statement.execute();
+      try (var row = statement.executeQuery()) {
+        row.next();
+        warnOnce(row.getString("warning"));
+      }
+    } catch (SQLException error) {
+      // Programs catch the driver's error, so it is not replaced.
+      if (INSUFFICIENT_PRIVILEGE.equals(error.getSQLState())) {
+        warnOnce("the database role may not present the tokens of " + grant.resource() + " (42501): add it to "
+            + "spec.boundary.postgresql.transactionRoles, or connect as a member of fenceline_worker");
+      }
+      throw error;
+    }
+  }
+
+  private static void warnOnce(String message) {
+    if (message != null && !message.isEmpty() && WARNINGS.add(message)) {
+      System.getLogger("dev.fenceline").log(Level.WARNING, message);
     }
   }
 

@@ -155,6 +155,11 @@ public final class Lock implements AutoCloseable {
     }
   }
 
+  /** Whether the tables may lack a trigger, which would reject a write without a token. */
+  boolean isTransactional() {
+    return grants.stream().anyMatch(grant -> "Transactional".equals(grant.guarantee()));
+  }
+
   boolean hasEnded() {
     return endReason.get() != null;
   }
