@@ -96,6 +96,13 @@ it("reports a nested exec of a held lock, but replaces an inherited token that i
   ]);
 });
 
+it("explains Transactional, and runs nothing if the resource would ignore --connection-tokens", async () => {
+  coordinator.on["acquire"] = () => granted("1", { guarantee: "Transactional" });
+  const run = exec(coordinator, print, ["--connection-tokens", "PGOPTIONS"]);
+  expect([await run.ended, run.stdout(), locks("release")]).toEqual([120, "", ["shop/orders"]]);
+  expect(run.stderr()).toMatch(/writes without a token are not[^]+would not fence shop\/orders/);
+});
+
 it.each([
   [[...stock, "--key", ""], "--key: use 1 to 256 bytes"],
   [["--task", "shop/import", "--key", "a"], "omit --key"],

@@ -9,8 +9,9 @@ export const reportGrant = (
   { resource, token, guarantee, openEffects }: CommandGrant,
   say: (text: string) => void,
 ): void => {
+  const needsCaution = guarantee === "Advisory" || guarantee === "Transactional";
   say(
-    `granted token ${token} (${guarantee === "Advisory" ? `Advisory: ${guaranteeMeaning.Advisory}` : guarantee})`,
+    `granted token ${token} (${needsCaution ? `${guarantee}: ${guaranteeMeaning[guarantee]}` : guarantee})`,
   );
   if (openEffects !== undefined && openEffects > 0)
     say(`unresolved effects from previous holders: ${openEffects}: see fenceline effects list ${resource}`);
