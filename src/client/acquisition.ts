@@ -39,6 +39,8 @@ export interface Holding extends AsyncDisposable {
   readonly token: bigint;
   /** The guarantee that the boundary provided when the token was granted. */
   readonly guarantee: Guarantee;
+  /** Set if the resource accepts the token from `connectionOptions`. */
+  readonly connectionTokens?: true;
   /** Number of unresolved side effects left by earlier holders. `openEffects()` lists them. */
   readonly openEffects?: number;
   /** The trace ID of the `traceparent` option, if that was valid. */
@@ -147,7 +149,7 @@ export const acquireLease = async (
   const { resource, key } = acquisition;
   const { hold, end } = await waitForGrant(acquisition, options);
   if (end.kind !== "granted") throw toAcquireError(acquisition, end, options.signal);
-  const { token, guarantee, openEffects } = end;
+  const { token, guarantee, connectionTokens, openEffects } = end;
   const traceId = parseTraceId(options.traceparent);
   registerAttempt(hold);
   let releasing = false;
@@ -157,6 +159,7 @@ export const acquireLease = async (
     ...(key !== undefined && { key }),
     token,
     guarantee,
+    ...(connectionTokens === true && { connectionTokens }),
     ...(openEffects !== undefined && { openEffects }),
     ...(traceId !== undefined && { traceId }),
     lost: hold.lost,

@@ -5,7 +5,8 @@ import { checkFences, type Fence } from "./fence-statements.ts";
  * The PostgreSQL startup option that presents the tokens of `fences` in every transaction of a connection. Use it for
  * libraries that run their own transactions. The resource needs `connectionTokens: true`.
  *
- * @throws TypeError if `fences` is empty, or a resource name, key or token is invalid.
+ * @throws TypeError if `fences` is empty, a resource name, key or token is invalid, or a `Transactional` resource
+ * would ignore the option.
  * @example
  * ```ts
  * const saver = new PostgresSaver(new Pool({ options: connectionOptions(holding) }));
@@ -19,6 +20,11 @@ export const connectionOptions = (fences: Fence | readonly Fence[]): string => {
     if (!/^[a-z\d-]+\/[a-z\d.-]+$/.test(resource))
       throw new TypeError(
         `${JSON.stringify(resource)} is not a valid resource name: write namespace/name, with lower-case letters, digits and dashes`,
+      );
+  for (const { resource, guarantee, connectionTokens } of [fences].flat())
+    if (guarantee === "Transactional" && connectionTokens !== true)
+      throw new TypeError(
+        `connectionOptions would not fence ${resource}, whose guarantee is Transactional: use withFence, or guard its tables and set connectionTokens: true`,
       );
   return formatConnectionOptions(entries);
 };

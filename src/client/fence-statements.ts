@@ -14,6 +14,10 @@ export interface Fence {
   token: bigint | string;
   /** Aborted when the lease is lost. No transaction starts after that. */
   lost?: AbortSignal;
+  /** The grant's guarantee. `Transactional` enables the checks that replace the triggers of guarded tables. */
+  guarantee?: string | null | undefined;
+  /** Whether the resource accepts connection tokens. */
+  connectionTokens?: boolean | undefined;
 }
 
 /** The scope of a fence's checkpoints and side effects. @throws TypeError if the key is invalid. */
@@ -29,6 +33,8 @@ export interface CheckedFence {
   scope: string;
   token: Token;
   lost: AbortSignal | undefined;
+  /** Whether the tables may lack a trigger, which would reject a write without a token. */
+  isTransactional: boolean;
 }
 
 export const checkFence = (fence: Fence): CheckedFence => {
@@ -37,7 +43,15 @@ export const checkFence = (fence: Fence): CheckedFence => {
     throw new TypeError(
       `the token of ${fence.resource} is ${JSON.stringify(String(fence.token))}: it must be decimal digits, 1 to 9223372036854775807`,
     );
-  return { resource: fence.resource, key: fence.key, scope: checkedScope(fence), token, lost: fence.lost };
+  const { resource, key, lost, guarantee } = fence;
+  return {
+    resource,
+    key,
+    scope: checkedScope(fence),
+    token,
+    lost,
+    isTransactional: guarantee === "Transactional",
+  };
 };
 
 export const checkFences = (fences: Fence | readonly Fence[]): CheckedFence[] =>

@@ -13,6 +13,7 @@ import { backoffMs } from "../core/backoff.ts";
 import { FencelineError } from "../core/error.ts";
 import { stringField } from "../core/unknown.ts";
 import { systemClock, systemRandom } from "../runtime/clock.ts";
+import { enterTransaction, type Execute, hasEntered, presentTokens } from "./entry.ts";
 import {
   type CheckedFence,
   checkFence,
@@ -23,9 +24,11 @@ import {
 } from "./fence-statements.ts";
 import {
   executeIn,
+  isLibraryTransaction,
   type TransactionLibrary,
   libraryOf,
   literal,
+  readColumn,
   type TransactionOf,
   unsupportedLibrary,
 } from "./libraries.ts";
@@ -92,7 +95,8 @@ const isRejectedCommit = (thrown: unknown): boolean => {
 };
 
 /**
- * Returns the SQL statement, without parameters, to run first in a transaction that you manage yourself.
+ * Returns the SQL statement, without parameters, to run first in a transaction that you manage yourself, before any
+ * savepoint. If it fails, roll back the whole transaction.
  *
  * @throws TypeError if a token or key is invalid.
  * @example
@@ -123,14 +127,25 @@ const noResponse = (cause: unknown): CommitUnknown =>
     cause,
   });
 
-type Execute = (text: string) => Promise<unknown>;
+const isTransactional = (entries: readonly CheckedFence[]): boolean =>
+  entries.some((one) => one.isTransactional);
 
-/** Saves the checkpoint, after a savepoint has proved that the transaction is still open and has not failed. */
-const prepareCommit = async (execute: Execute, save: (() => string) | undefined): Promise<void> => {
-  await execute("savepoint fenceline").catch((error: unknown) => {
+/**
+ * Saves the checkpoint, after a statement has proved that the transaction is still open and has not failed. Without
+ * triggers, it must also be the transaction that presented the tokens.
+ */
+const prepareCommit = async (
+  execute: Execute,
+  entries: readonly CheckedFence[],
+  save: (() => string) | undefined,
+): Promise<void> => {
+  try {
+    if (!isTransactional(entries)) await execute("savepoint fenceline");
+    else if (!(await hasEntered(execute))) throw endedByWork();
+  } catch (error) {
     const sqlstate = sqlstateOf(error);
     throw sqlstate === noTransaction ? endedByWork() : sqlstate === "25P02" ? failedBefore() : error;
-  });
+  }
   if (save !== undefined) await execute(save());
 };
 
@@ -182,6 +197,11 @@ export const withFence: WithFence = async <Result>(
     throw new TypeError(
       "withFence begins a transaction of its own: pass a pool or an idle client; inside your own transaction, run the statement of enter() first",
     );
+  // The caller could catch a rejection, and commit the rest of its transaction.
+  if (isTransactional(entries) && isLibraryTransaction(database))
+    throw new TypeError(
+      "withFence cannot fence a transaction that is already open: pass the library's main object, and move the whole transaction into withFence",
+    );
   const run = work as (transaction: object) => PromiseLike<Result>;
   for (let tries = 1; ; tries += 1) {
     for (const { lost } of entries) lost?.throwIfAborted();
@@ -213,11 +233,13 @@ export const readCheckpoint = async <Checkpoint = unknown>(
   fence: Fence,
   name: string = mainCheckpoint,
 ): Promise<Checkpoint | undefined> => {
-  const { scope, token, lost } = checkFence(fence);
-  const text = `select fenceline.read_checkpoint(${literal(scope)}, ${token}, ${literal(name)})::text as value`;
+  const entry = checkFence(fence);
+  const { scope, token, lost } = entry;
+  // The prefix keeps a library's plugin from parsing the JSON.
+  const text = `select '=' || fenceline.read_checkpoint(${literal(scope)}, ${token}, ${literal(name)})::text as value`;
   const read = async (transaction: object): Promise<unknown> => {
     lost?.throwIfAborted();
-    return executeIn(database, transaction, text);
+    return presentTokens((select) => executeIn(database, transaction, select), [entry], text);
   };
   // No fence is passed, because read_checkpoint checks the token itself.
   const result = await withFence(database, [], read, { isolation: "read committed" }).catch(
@@ -226,9 +248,8 @@ export const readCheckpoint = async <Checkpoint = unknown>(
       throw error;
     },
   );
-  const rows: { value: string | null }[] = Array.isArray(result) ? result : Object(result).rows;
-  const value = rows[0]?.value ?? undefined;
-  return value === undefined ? undefined : JSON.parse(value);
+  const value = readColumn(result, "value");
+  return value === undefined ? undefined : JSON.parse(value.slice(1));
 };
 
 /** The transaction was rolled back and can be retried. */
@@ -271,6 +292,7 @@ const runWithPg = async <Result>(
   const { client, release } = await checkOut(database, onConnectionError).catch((error: unknown) => {
     throw isTransient(error, true) ? new TransientFailure("no connection", { cause: error }) : error;
   });
+  const execute: Execute = (text) => client.query(text);
   let broken = false;
   let over = false;
   const notice = ({ code }: { code: string | undefined }): void => {
@@ -280,11 +302,11 @@ const runWithPg = async <Result>(
     let result: Result;
     try {
       await client.query(`begin isolation level ${isolation}`);
-      await client.query(enterSql(entries));
+      await enterTransaction(execute, entries);
       // The lease may have been lost while waiting for a connection or for a concurrent grant.
       for (const { lost } of entries) lost?.throwIfAborted();
       result = await work(client);
-      if (save !== undefined) await prepareCommit((text) => client.query(text), save);
+      if (save !== undefined || isTransactional(entries)) await prepareCommit(execute, entries, save);
     } catch (error) {
       broken = !(await tryRollback(client));
       throw classifyError(error, broken);
@@ -326,10 +348,10 @@ const runWithLibrary = async <Result>(
     await transaction(async (open) => {
       try {
         if (isolation !== undefined) await execute(open, `set transaction isolation level ${isolation}`);
-        await execute(open, enterSql(entries));
+        await enterTransaction((text) => execute(open, text), entries);
         for (const { lost } of entries) lost?.throwIfAborted();
         const result = await work(open);
-        await prepareCommit((text) => execute(open, text), save);
+        await prepareCommit((text) => execute(open, text), entries, save);
         ended = { result };
       } catch (error) {
         // Any server response, even an error, shows that the connection is intact.

@@ -11,6 +11,7 @@
  */
 import type { PoolClient } from "pg";
 import type { ClientBase } from "pg";
+import { stringField } from "../core/unknown.ts";
 
 type Work<Transaction> = (transaction: Transaction) => Promise<never>;
 
@@ -99,6 +100,16 @@ export const libraryOf = (database: object): TransactionLibrary | undefined => {
     execute: executorOf(database) ?? executeOnTransaction,
   };
 };
+
+/** Whether `database` is a library's transaction, in which the library begins another one with a savepoint. */
+export const isLibraryTransaction = (database: object): boolean =>
+  hasMethod(database, "$transaction")
+    ? !hasMethod(database, "$connect")
+    : hasMethod(database, "rollback") || Reflect.get(database, "isTransaction") === true;
+
+/** A text column of the first row in the result of pg or a library. */
+export const readColumn = (result: unknown, name: string): string | undefined =>
+  stringField((Array.isArray(result) ? result : Object(result).rows)?.[0], name);
 
 /** Runs a statement in a transaction of `database`, which belongs to pg or to a supported library. */
 export const executeIn = async (database: object, transaction: object, text: string): Promise<unknown> => {

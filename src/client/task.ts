@@ -88,12 +88,13 @@ const makeTaskRun = <Checkpoint>(
   attempt: RunningAttempt,
   step: RunStep,
 ): TaskRun<Checkpoint> => {
-  const { resource, key, token, guarantee, openEffects, lost } = holding;
+  const { resource, key, token, guarantee, connectionTokens, openEffects, lost } = holding;
   return {
     resource,
     ...(key !== undefined && { key }),
     token,
     guarantee,
+    ...(connectionTokens && { connectionTokens }),
     ...(openEffects !== undefined && { openEffects }),
     lost,
     state: () => holding.state(),

@@ -1,17 +1,11 @@
 /** `runEffect`, `intendEffect` and `openEffects` with every library that `withFence` accepts. */
-import { PrismaPg } from "@prisma/adapter-pg";
-import { drizzle } from "drizzle-orm/node-postgres";
-import { drizzle as drizzleOnPostgres } from "drizzle-orm/postgres-js";
-import knexOf from "knex";
-import { CamelCasePlugin, Kysely, ParseJSONResultsPlugin, PostgresDialect } from "kysely";
 import { Pool } from "pg";
-import postgres from "postgres";
 import { afterAll, beforeAll, describe, expect, inject, test, vi } from "vitest";
 import { intendEffect, openEffects, Rejected, runEffect } from "../../../src/client/effect.ts";
 import { type Fence, withFence } from "../../../src/client/fence.ts";
 import { type PostgresServer, startServer } from "../../harness/postgres-servers/server.ts";
 import { type FencedDatabase, fencedDatabase } from "../../support/postgres/world.ts";
-import { PrismaClient } from "./prisma/generated/client.ts";
+import { databases } from "./databases.ts";
 
 let server: PostgresServer;
 let db: FencedDatabase;
@@ -30,38 +24,13 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-const libraries: Record<string, () => { database: object; end?: () => Promise<void> }> = {
-  pg: () => ({ database: pool }),
-  Drizzle: () => ({ database: drizzle(pool) }),
-  "Drizzle on Postgres.js": () => {
-    const sql = postgres(config());
-    return { database: drizzleOnPostgres(sql), end: () => sql.end() };
-  },
-  "Postgres.js with camel-case columns": () => {
-    const sql = postgres({ ...config(), transform: postgres.camel });
-    return { database: sql, end: () => sql.end() };
-  },
-  "Kysely with plugins that transform results": () => {
-    const plugins = [new ParseJSONResultsPlugin(), new CamelCasePlugin()];
-    return { database: new Kysely({ dialect: new PostgresDialect({ pool }), plugins }) };
-  },
-  Knex: () => {
-    const knex = knexOf({ client: "pg", connection: config() });
-    return { database: knex, end: () => knex.destroy() };
-  },
-  Prisma: () => {
-    const prisma = new PrismaClient({ adapter: new PrismaPg(config()) });
-    return { database: prisma, end: () => prisma.$disconnect() };
-  },
-};
-
 const charge = (id: string) => ({ name: "charge", id, fields: { amount: 500 } });
 
-describe.each(Object.entries(libraries))("effects with %s", (_name, open) => {
+describe.each(Object.entries(databases))("effects with %s", (_name, open) => {
   let database: object;
   let fence: Fence;
   beforeAll(async () => {
-    const library = open();
+    const library = open(pool, config());
     database = library.database;
     fence = { resource: (await db.guarded(42)).resource, token: 42n };
     return library.end;

@@ -14,10 +14,16 @@ test("lists the tokens of several holdings once each, and that of a task", async
   ).toMatchObject({ value: "-c fenceline.tokens=shop/reports:1" });
 });
 
+test("accepts a Transactional resource whose guarded tables take connection tokens", () => {
+  const fence = { resource: "shop/orders", token: 1n, guarantee: "Transactional", connectionTokens: true };
+  expect(connectionOptions(fence)).toBe("-c fenceline.tokens=shop/orders:1");
+});
+
 test.each([
   [[], "at least one holding"],
   [{ resource: "shop/orders -c role=admin", token: 1n }, "not a valid resource name"],
   [{ resource: "shop/orders", token: "1,shop/stock:2" }, "must be decimal digits"],
+  [{ resource: "shop/orders", token: 1n, guarantee: "Transactional" }, "would not fence shop/orders"],
   [{ resource: "shop/orders", key: "", token: 1n }, "1 to 256 bytes"],
 ])("rejects %o", (fences, message) => {
   expect(() => connectionOptions(fences)).toThrow(message);
