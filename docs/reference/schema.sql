@@ -657,6 +657,10 @@ begin
       || case when is_read then '{fenceline_reader, fenceline_issuer, fenceline_admin}'::name[] end) unlimited
     where pg_has_role(caller, unlimited, 'USAGE');
   if not found then
+    -- Clients that hold several locks skip those whose boundary is elsewhere, which they recognize by this error.
+    if not is_read and not exists (select from fenceline.mark k where k.resource = wanted) then
+      perform fenceline.unknown(wanted, null);
+    end if;
     raise insufficient_privilege using
       message = format('role %I is not a transaction role of %s', caller, coalesce(wanted, 'every resource')),
       hint = 'Correct the name of the resource, or add the role to its spec.boundary.postgresql.transactionRoles.';
