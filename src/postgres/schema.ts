@@ -223,7 +223,7 @@ const applyMigrations = async (
  * Installs, upgrades or repairs the guard atomically. Concurrent calls are serialized, and a failed self-test rolls
  * everything back. Requires a superuser, or a role with CREATE on the database that has the guard's roles or can create
  * them. Returns the applied versions. A role other than a superuser adds the DDL guard to an existing schema only with
- * `ddlGuard: true`. With `"skip"`, no role adds it while the database has no guarded table.
+ * `ddlGuard: true`. With `"skip"`, no role adds it.
  */
 export const migrate = (
   database: Database,

@@ -109,7 +109,7 @@ describe("the privilege", () => {
       `effect_write($1, 'mail', '1', 0, 42, 'succeeded', '{}', null, 1000, '1 day')`,
     ];
     for (const call of calls)
-      await expect(one.app.query(`select fenceline.${call}`, [resource]), call).rejects.toThrow(
+      await expect(one.app.query(`select fenceline.${call}`, [resource])).rejects.toThrow(
         `role "${one.role}" is not a transaction role of`,
       );
     expect(await stateOf(one.app.query("select fenceline.save_checkpoint($1, '1')", [resource]))).toBe(
@@ -181,7 +181,10 @@ describe("the privilege", () => {
       "take_over($1, 'other', 'test')",
       "configure_transactions($1, '{}')",
     ])
-      expect(await stateOf(admin.query(`select fenceline.${call}`, [one.resource])), call).toBe("42501");
+      expect([call, await stateOf(admin.query(`select fenceline.${call}`, [one.resource]))]).toEqual([
+        call,
+        "42501",
+      ]);
   });
 });
 

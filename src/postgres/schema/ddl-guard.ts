@@ -30,7 +30,7 @@ export const createDdlGuard = (version: number): string =>
 /** Makes {@link createDdlGuard} add the DDL guard to an existing schema, or fail. Runs after ownership.sql. */
 export const requestDdlGuard = "set local fenceline.ddl_guard = 'requested'";
 
-/** Keeps {@link createDdlGuard} from adding the DDL guard to a database that has no guarded table. */
+/** Keeps {@link createDdlGuard} from adding the DDL guard to a database that lacks it. */
 export const skipDdlGuard = "set local fenceline.skip_ddl_guard = on";
 
 /**

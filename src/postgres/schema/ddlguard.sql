@@ -23,8 +23,7 @@ begin
     end if;
     return;
   end if;
-  if current_setting('fenceline.skip_ddl_guard', true) = 'on' and wanted in ('optional', 'absent')
-    and not exists (select from fenceline.guarded) then
+  if current_setting('fenceline.skip_ddl_guard', true) = 'on' and wanted in ('optional', 'absent') then
     return;
   end if;
   if not (select r.rolsuper from pg_roles r where r.rolname = current_user) then

@@ -1,7 +1,7 @@
 /** The parts of the script of `fenceline init` that depend on the state of the database when it runs. */
 import { lockTablesScript } from "../locks.ts";
 import { detachedPartitions } from "../schema/catalog-queries.ts";
-import { createDdlGuard, skipDdlGuard } from "../schema/ddl-guard.ts";
+import { skipDdlGuard } from "../schema/ddl-guard.ts";
 import { migrations } from "../migrations.ts";
 import { advisoryGateClass } from "../schema/fragments.ts";
 import { installedVersionSql } from "../schema/functions.ts";
@@ -78,18 +78,13 @@ const migrationScript = (versions: ReturnType<typeof installationSteps>["version
  */
 export const schemaScript = (hasTransactions: boolean): string => {
   const { prepare, createMigrationTable, versions, finish } = installationSteps();
-  // A superuser's upgrade would add the DDL guard for the tables of other resources.
-  const finishStep = (text: string): string =>
-    hasTransactions && text === createDdlGuard(migrations.length)
-      ? branch("current_setting('fenceline.ddl_guard') <> 'absent'", toScript([text]))
-      : toScript([text]);
   const script = [
     "select to_regnamespace('fenceline') is not null as fenceline_upgrade \\gset\n",
     toScript([...prepare, ...(hasTransactions ? [skipDdlGuard] : [])]),
     `\\if :fenceline_upgrade\n${toScript([lockTablesScript(registryLocks), sqlFile("statements/setup-upgrade")])}\\endif\n`,
     toScript([createMigrationTable]),
     migrationScript(versions),
-    ...[tablePrivileges, ...finish].map(finishStep),
+    toScript([tablePrivileges, ...finish]),
     "-- An upgrade blocks the holders of other resources, so it does not wait for the rest of setup.sql.\n",
     `\\if :fenceline_upgrade\ncommit;\n${beginSetup}\\endif\n`,
   ];

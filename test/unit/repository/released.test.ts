@@ -7,8 +7,11 @@ const released = readFileSync(path.join(import.meta.dirname, "../../released/sur
   .trim()
   .split("\n");
 
+/** Every manifest stays valid when a field of its spec becomes optional. */
+const relax = (line: string): string => line.replace(/^(\w+ · `spec\.[^`]+` · Required · )yes$/, "$1no");
+
 test("keeps the released exports, commands, HTTP API, CRDs, names, metrics and Helm values", async () => {
   const today = new Set(await inventory());
   expect(released.length).toBeGreaterThan(1000);
-  expect(released.filter((line) => !today.has(line))).toEqual([]);
+  expect(released.filter((line) => !today.has(line) && !today.has(relax(line)))).toEqual([]);
 }, 60_000);

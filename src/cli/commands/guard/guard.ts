@@ -7,9 +7,8 @@ import {
   requireTable,
   unguardTables,
 } from "../../../boundary/postgres/install.ts";
-import { checkPolicy, readTransactionRoles } from "../../../boundary/postgres/policy.ts";
+import { checkPolicy } from "../../../boundary/postgres/policy.ts";
 import type { Database } from "../../../postgres/database.ts";
-import { DatabaseError } from "../../../postgres/errors.ts";
 import { migrations } from "../../../postgres/migrations.ts";
 import { AdministratorNeeded, migrate, removeSchema } from "../../../postgres/schema.ts";
 import { readSchemaVersion, tableText } from "../../../postgres/statements/guard.ts";
@@ -26,7 +25,7 @@ import {
   parseTables,
 } from "../../args/guard.ts";
 import { describeGuard, describeTransactions, guardSql } from "./sql.ts";
-import { readGuarded } from "./resources.ts";
+import { hasOnlyTransactions, readGuarded } from "./resources.ts";
 import { describeLeftoverRoles } from "./leftover-roles.ts";
 import { printable } from "../../output/text.ts";
 
@@ -63,13 +62,6 @@ const warnAboutBackups = async (database: Database, deps: CliDeps): Promise<void
     );
 };
 
-/** Empty if the schema is damaged, which the installation repairs. */
-const listTransactional = (database: Database): Promise<readonly unknown[]> =>
-  readTransactionRoles(database).catch((error: unknown) => {
-    if (error instanceof DatabaseError && error.kind === "rejected") return [];
-    throw error;
-  });
-
 /** Without tables or settings, installs the schema (which the token store also needs) and repairs all existing guards. */
 export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> => {
   const tables = parseTables(flags);
@@ -86,8 +78,7 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
     await checkPolicy(database, settings);
     await warnAboutBackups(database, deps);
     const isTableless =
-      tables.length === 0 &&
-      (Boolean(flags.transactionRole) || (await listTransactional(database)).length > 0);
+      tables.length === 0 && (Boolean(flags.transactionRole) || (await hasOnlyTransactions(database)));
     const ddlGuard = flags.ddlGuard ?? (isTableless && "skip");
     const applied = await migrate(database, migrations, options.timeoutMs, { ddlGuard }).catch(
       (error: unknown) => {
