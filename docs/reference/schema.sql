@@ -260,7 +260,7 @@ $fn$;
 
 -- External side effects need a high-water mark but no guarded table.
 --
--- Source: src/postgres/schema/v7/add_resource.sql
+-- Source: src/postgres/schema/v8/add_resource.sql
 -- Callers: fenceline_issuer, fenceline_admin
 create function fenceline.add_resource(resource text, advance text) returns void
 language plpgsql security definer set search_path = pg_catalog, pg_temp as $fn$
@@ -278,10 +278,11 @@ begin
   execute format('create sequence if not exists fenceline.refused_%s', found_id);
   execute format('create sequence if not exists fenceline.stale_%s', found_id);
   execute format('create sequence if not exists fenceline.missing_%s', found_id);
-  -- The owner of a guarded table controls this setting.
+  -- The owner of a guarded table controls this setting, and fenced transactions depend on it.
   update fenceline.mark k set advance = $2
     where k.id = found_id and k.advance is distinct from $2
-      and not exists (select from fenceline.guarded g where g.resource = $1);
+      and not exists (select from fenceline.guarded g where g.resource = $1)
+      and not exists (select from fenceline.transaction_role t where t.resource = $1);
 end
 $fn$;
 
@@ -653,17 +654,18 @@ begin
   if found then
     return;
   end if;
-  perform from unnest('{fenceline_worker, fenceline_owner}'::name[]
+  perform from unnest('{fenceline_worker}'::name[]
       || case when is_read then '{fenceline_reader, fenceline_issuer, fenceline_admin}'::name[] end) unlimited
     where pg_has_role(caller, unlimited, 'USAGE');
-  if not found then
+  -- The owner, and a role that was granted all functions of the schema, can execute this one without being limited.
+  if not found and not has_function_privilege(caller, 'fenceline.audits_tokens(text)', 'EXECUTE') then
     -- Clients that hold several locks skip those whose boundary is elsewhere, which they recognize by this error.
     if not is_read and not exists (select from fenceline.mark k where k.resource = wanted) then
       perform fenceline.unknown(wanted, null);
     end if;
     raise insufficient_privilege using
       message = format('role %I is not a transaction role of %s', caller, coalesce(wanted, 'every resource')),
-      hint = 'Correct the name of the resource, or add the role to its spec.boundary.postgresql.transactionRoles.';
+      hint = 'Correct the name of the resource, or add the role to its transactionRoles. If it has guarded tables, use a member of fenceline_worker.';
   end if;
 end
 $fn$;
@@ -874,6 +876,8 @@ language plpgsql set search_path = pg_catalog, pg_temp as $fn$
 #variable_conflict use_variable
 declare
   invalid text;
+  former text;
+  privilege text;
   stored_advance text := (select k.advance from fenceline.mark k where k.resource = resource);
 begin
   if roles is null then
@@ -890,14 +894,35 @@ begin
     raise reserved_name using
       message = format('the predefined role %I cannot be a transaction role: name the role of the application', invalid);
   end if;
+  select n into invalid from unnest(roles) n
+    where has_function_privilege(n::name, 'fenceline.enter(text, bigint)', 'EXECUTE')
+      and not has_function_privilege(n::name, 'fenceline.check_access(text, boolean)', 'EXECUTE')
+      and not pg_has_role(n::name, 'fenceline_worker', 'USAGE');
+  if found then
+    raise invalid_grant_operation using message = format(
+      '%I has a manual grant on fenceline.enter, and would lose it for other resources: first revoke it, or replace it with fenceline_worker', invalid);
+  end if;
   if roles <> '{}' and stored_advance is null then
     perform fenceline.add_resource(resource, 'OnGrant');
+    -- Nothing shows whether a restore lost an earlier mark, so the resource is closed until the controller opens it.
+    update fenceline.mark k set home = 'forgotten' where k.resource = resource and k.issuer is null and k.granted = 0;
   elsif roles <> '{}' and stored_advance <> 'OnGrant' then
     raise feature_not_supported using message = format(
       'fenced transactions require advance OnGrant: first run fenceline guard install --resource %s --advance OnGrant', resource);
   end if;
   lock table fenceline.transaction_role in share row exclusive mode;
-  delete from fenceline.transaction_role t where t.resource = resource and t.role <> all (roles);
+  for former in delete from fenceline.transaction_role t where t.resource = resource and t.role <> all (roles) returning t.role loop
+    continue when to_regrole(quote_ident(former)) is null
+      or exists (select from fenceline.transaction_role t where t.role = former);
+    for privilege in select 'execute on function ' || p.oid::regprocedure from pg_proc p, aclexplode(p.proacl) a
+        where p.pronamespace = 'fenceline'::regnamespace and a.grantee = to_regrole(quote_ident(former))::oid
+          and a.grantee <> p.proowner
+      union all select 'usage on schema fenceline' from pg_namespace n where n.nspname = 'fenceline' and pg_has_role(n.nspowner, 'USAGE')
+        and n.nspowner <> to_regrole(quote_ident(former))::oid
+    loop
+      execute format('revoke %s from %I', privilege, former);
+    end loop;
+  end loop;
   insert into fenceline.transaction_role select resource, n from unnest(roles) n on conflict do nothing;
   perform fenceline.grant_transaction_roles();
   select n into invalid from unnest(roles) n where not has_schema_privilege(n::name, 'fenceline', 'USAGE');
@@ -1872,8 +1897,8 @@ begin
 end
 $fn$;
 
--- Gives each listed role the functions of fenceline_worker, and revokes them from the roles that are no longer listed.
--- Membership in fenceline_worker would instead make the role a worker of every resource on the server.
+-- Gives each listed role the functions of fenceline_worker that it lacks. Membership in fenceline_worker would instead
+-- make the role a worker of every resource on the server.
 --
 -- It runs with the caller's privileges, because only the owner of the schema can grant USAGE on it.
 --
@@ -1882,7 +1907,6 @@ $fn$;
 create function fenceline.grant_transaction_roles() returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$
 declare
-  marker regprocedure := 'fenceline.check_access(text, boolean)';
   owns_schema boolean := pg_has_role((select n.nspowner from pg_namespace n where n.nspname = 'fenceline'), 'USAGE');
   command text;
 begin
@@ -1893,22 +1917,17 @@ begin
       select distinct r.oid::regrole as role from fenceline.transaction_role t join pg_roles r on r.rolname::text = t.role
     ), granted as (
       select p.oid::regprocedure as function, a.grantee::regrole as role
-        from pg_proc p, aclexplode(p.proacl) a
-        where p.pronamespace = 'fenceline'::regnamespace and a.grantee not in (0, p.proowner)
+        from pg_proc p, aclexplode(p.proacl) a where p.pronamespace = 'fenceline'::regnamespace
     ), needed as (
-      select g.function from granted g where g.role = 'fenceline_worker'::regrole union select marker
-    ), unlisted as (
-      select g.role from granted g where g.function = marker except select l.role from listed l
+      select p.oid::regprocedure as function from pg_proc p
+        where p.pronamespace = 'fenceline'::regnamespace and p.proname in ('check_access', 'enter', 'enter_key',
+          'save_checkpoint', 'read_checkpoint', 'expire_steps', 'effect', 'effects', 'effect_claim', 'effect_write', 'same_request')
     )
     select format('grant execute on function %s to %s', m.function, m.role)
       from (select n.function, l.role from needed n, listed l except select g.function, g.role from granted g) m
     union all
     select format('grant usage on schema fenceline to %s', l.role) from listed l
       where owns_schema and not has_schema_privilege(l.role, 'fenceline', 'USAGE')
-    union all
-    select format('revoke execute on function %s from %s', n.function, u.role) from needed n, unlisted u
-    union all
-    select format('revoke usage on schema fenceline from %s', u.role) from unlisted u where owns_schema
   loop
     execute command;
   end loop;
@@ -2379,7 +2398,7 @@ begin
 end
 $fn$;
 
--- A resource belongs to the owners of its guarded tables, and to its transaction roles.
+-- A resource belongs to the owners of its guarded tables or, if it has none, to its transaction roles.
 --
 -- Source: src/postgres/schema/v8/may_manage.sql
 -- Callers: the owner only
@@ -2398,7 +2417,8 @@ begin
       hint = 'Ask the owner of every table of the resource, or a member of fenceline_owner.';
   end if;
   select t.role into other from fenceline.transaction_role t
-    where t.resource = $1 and fenceline.acts_as(session_user, to_regrole(quote_ident(t.role))::oid) is not true limit 1;
+    where t.resource = $1 and fenceline.acts_as(session_user, to_regrole(quote_ident(t.role))::oid) is not true
+      and not exists (select from fenceline.guarded g where g.resource = $1) limit 1;
   if found then
     raise exception using errcode = '42501', message = format('%s fences the transactions of another role, %I', $1, other),
       hint = 'Ask a member of every transaction role of the resource, or of fenceline_owner.';

@@ -164,7 +164,7 @@ export const migrations: readonly Migration[] = [
     breaking: false,
     statements: [
       statement(8, "transaction_role", "check_access", "grant_transaction_roles", "configure_transactions"),
-      statement(8, "may_manage", "audits_tokens", "refuse", "judge_key_slowly"),
+      statement(8, "may_manage", "add_resource", "audits_tokens", "refuse", "judge_key_slowly"),
       statement(8, "warn_if_exempt", "record_token", "enter", "enter_key", "enter_key_slowly"),
       statement(8, "read_checkpoint", "effect", "effects", "effect_write", "same_request"),
       statement(8, "probe_enter", "transaction_privileges"),

@@ -223,7 +223,7 @@ const applyMigrations = async (
  * Installs, upgrades or repairs the guard atomically. Concurrent calls are serialized, and a failed self-test rolls
  * everything back. Requires a superuser, or a role with CREATE on the database that has the guard's roles or can create
  * them. Returns the applied versions. A role other than a superuser adds the DDL guard to an existing schema only with
- * `ddlGuard: true`. With `"skip"`, no role adds it.
+ * `ddlGuard: true`. With `"skip"`, or while the database has a transaction role, a superuser does not add it either.
  */
 export const migrate = (
   database: Database,

@@ -27,7 +27,7 @@ type Database = Awaited<ReturnType<typeof create>>;
 const resource = "--resource shop/orders --transaction-role @owner";
 const firstStep = `${resource} --issuer-role @issuer`;
 const secondStep = `${resource} --table orders --enforcement Audit --worker-role @job --copy-privileges @owner`;
-const grant = "select fenceline.advance('shop/orders', 42, 'pod:a/42', 'cluster')";
+const grant = "select fenceline.reopen('shop/orders', 42, 'pod:a/42', null, 'cluster')";
 const write = (db: Database, role: string, token: number) =>
   db.query(role, `select fenceline.enter('shop/orders', ${token}); insert into orders default values`);
 const countTriggers =

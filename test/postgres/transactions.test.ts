@@ -161,6 +161,19 @@ describe("the privilege", () => {
       expect(await transact(await shared.connect(role), { resource, token: 42 })).toBe("00000");
   });
 
+  test("replaces no manual grant, and an installation revokes none", async () => {
+    await using one = await startApplication(server);
+    const { resource } = await one.db.guarded(42);
+    await one.db.admin.query(`create role by_hand login; create role everything login;
+      grant usage on schema fenceline to by_hand, everything; grant execute on function fenceline.enter to by_hand;
+      grant execute on all functions in schema fenceline to everything, fenceline_worker`);
+    const listed = await one.guard("install", "--resource", "shop/new", "--transaction-role", "by_hand");
+    expect(listed.stderr).toContain("by_hand has a manual grant");
+    expect((await one.guard("install")).code).toBe(0);
+    for (const role of ["by_hand", "everything", "worker"])
+      expect(await transact(await one.db.connect(role), { resource, token: 42 })).toBe("00000");
+  });
+
   test("is reported when it is lost, and an installation restores it", async () => {
     await using one = await startApplication(server);
     await one.grant(5);
@@ -224,6 +237,11 @@ describe("verification", () => {
 
   test("finds a mark that advances at the first write", async () => {
     await using one = await startApplication(server);
+    expect(await one.verify({ advance: "OnFirstWrite", transactionRoles: undefined })).not.toHaveProperty(
+      "guarantee",
+    );
+    await one.db.admin.query("select fenceline.add_resource($1, 'OnFirstWrite')", [one.resource]);
+    expect(await one.verify()).toEqual(transactional);
     await one.db.admin.query("select fenceline.configure($1, 'Hold', 'OnFirstWrite')", [one.resource]);
     const found = await one.verify();
     expect(found.outcome).toBe("open");
@@ -249,6 +267,23 @@ describe("verification", () => {
 });
 
 describe("installation", () => {
+  test("accepts no token for a new mark before the controller opens it, because a restore may have lost the old one", async () => {
+    await using one = await startApplication(server);
+    await one.grant(6);
+    await one.db.admin.query("drop schema fenceline cascade");
+    await one.guard("install", "--resource", one.resource, "--transaction-role", one.role);
+    expect([await one.write(5), (await one.guard("verify")).code]).toEqual(["FNC07", 0]);
+  });
+
+  test("adds no DDL guard with the tables, and repairs them after a transaction role was renamed", async () => {
+    await using one = await startApplication(server);
+    await one.guard("install", "--resource", one.resource, "--table", "orders", "--enforcement", "Audit");
+    await one.app.query("alter table orders alter id type bigint");
+    await one.db.admin.query(`alter role "${one.role}" rename to renamed`);
+    expect(await one.guard("install")).toMatchObject({ code: 0 });
+    expect((await one.db.admin.query("select from pg_event_trigger")).rowCount).toBe(0);
+  });
+
   test("keeps the exempt roles of a table that was removed from the spec", async () => {
     const { resource, write } = await guardedWith(shared, "roles => '{worker}'");
     await shared.admin.query("create role web login");
@@ -265,6 +300,7 @@ describe("installation", () => {
     const { resource, table } = await old.guarded(42);
     const spec = { ...settings, resource: "shop/new", issuer: "issuer", transactionRoles: ["reader"] };
     expect(await installGuard(old.open("postgres"), spec)).toEqual({ outcome: "ok" });
+    await old.admin.query("select fenceline.reopen('shop/new', 0, null, null, 'cluster')");
     expect(await verifyGuard(old.open(), "shop/new", spec)).toEqual(transactional);
     const worker = await old.as("worker");
     const write = (token: number) => transact(worker, { resource, token }, `update ${table} set v = 'x'`);

@@ -230,8 +230,9 @@ export const installGuard = async (
   signal?: AbortSignal,
 ): Promise<InstallResult> => {
   let operation = " (while installing the schema fenceline)";
+  const isTransactional = (wanted.transactionRoles ?? []).length > 0;
   try {
-    await migrate(database, undefined, undefined, { ddlGuard: wanted.tables.length === 0 && "skip" });
+    await migrate(database, undefined, undefined, { ddlGuard: isTransactional && "skip" });
     operation = "";
     await checkTables(database, wanted.tables);
     operation = ` (while ${wanted.tables.length === 0 ? "configuring the transaction roles" : "guarding the tables"})`;
@@ -242,7 +243,7 @@ export const installGuard = async (
     return { outcome: "ok" };
   } catch (error) {
     if (!(error instanceof DatabaseError)) throw error;
-    if (error instanceof MissingTable)
+    if (error instanceof MissingTable && !isTransactional)
       operation =
         "; to guard no table, use fenced transactions: set transactionRoles in the spec, or run fenceline dev --transactions";
     const suffix = error instanceof AdministratorNeeded ? `: ${error.statements.join("; ")}` : operation;

@@ -62,7 +62,7 @@ export const readTransactionRoles = async (database: Pick<Database, "run">, reso
     ? []
     : database.run(storedTransactionRoles(resource));
 
-/** The stored policy, and its transaction roles that cannot present a token. */
+/** The stored policy, and the state of its transaction roles. */
 const readPolicyState = async (database: Pick<Database, "run">, resource: string) => {
   const version = await readSchemaVersion(database);
   if (version < policySchemaVersion) return undefined;
@@ -71,7 +71,7 @@ const readPolicyState = async (database: Pick<Database, "run">, resource: string
     version < transactionsSchemaVersion ? [] : await database.run(storedTransactionRoles(resource));
   return {
     policy: completePolicy({ ...stored, transactionRoles: listed.map(({ role }) => role) }),
-    unusable: listed.filter(({ isUsable }) => !isUsable).map(({ role }) => role),
+    listed,
   };
 };
 
@@ -93,7 +93,7 @@ export const inspectPolicy = async (
   database: Pick<Database, "run">,
   resource: string,
 ): Promise<PolicyState> => {
-  const { policy, unusable = [] } = (await readPolicyState(database, resource)) ?? {};
+  const { policy, listed = [] } = (await readPolicyState(database, resource)) ?? {};
   if (policy === undefined) return { policy: defaultPolicy, bypasses: [] };
   const scope: RoleScope = { fenced: [], exempt: [] };
   for (const { role, fenced } of await database.run(writers(resource)))
@@ -106,12 +106,19 @@ export const inspectPolicy = async (
       state: "open",
       closeWith: "-- grant one of the fenced roles to the job's login role",
     });
-  for (const role of unusable)
+  for (const { role } of listed.filter(({ isUsable }) => !isUsable))
     bypasses.push({
       kind: "access",
       door: `the transaction role ${role} was renamed or dropped, or lacks its privileges on the schema fenceline`,
       state: "open",
       closeWith: `-- run fenceline guard install --resource ${resource} with --transaction-role for each current role`,
+    });
+  for (const { role } of listed.filter(({ isSuperuser }) => isSuperuser))
+    bypasses.push({
+      kind: "evict",
+      door: `the transaction role ${role} is a superuser, so its open transaction cannot be terminated and blocks an ownership transfer`,
+      state: "warning",
+      closeWith: "-- connect the application as a role that is not a superuser",
     });
   return { policy, bypasses, ...((policy.roles.length > 0 || scope.exempt.length > 0) && { scope }) };
 };
@@ -126,13 +133,14 @@ export const checkPolicy = async (
     mode,
     advance,
   }: GuardPolicyChange & { mode?: string; advance?: string },
+  hasTransactions = transactionRoles.length > 0,
 ): Promise<void> => {
   const fail = (message: string) => new DatabaseError("rejected", `${database.where}: ${message}`);
   if (connectionTokens === true && (mode === "Once" || advance === "OnFirstWrite"))
     throw fail(
       "connection tokens require mode Hold and advance OnGrant: use those, or --no-connection-tokens",
     );
-  if (transactionRoles.length > 0 && advance === "OnFirstWrite")
+  if (hasTransactions && advance === "OnFirstWrite")
     throw fail(
       "fenced transactions require advance OnGrant: use --advance OnGrant, or --no-transaction-role",
     );
@@ -170,7 +178,7 @@ export const applyPolicy = async (
   const stored = await readPolicy(database, resource);
   const policy = completePolicy(change, stored);
   const { connectionTokens, transactionRoles } = policy;
-  await checkPolicy(database, { ...change, connectionTokens, transactionRoles });
+  await checkPolicy(database, { ...change, connectionTokens }, transactionRoles.length > 0);
   if (change.transactionRoles !== undefined)
     await applyTransactionRoles(database, resource, transactionRoles);
   const flags = policyFlags({ ...policy, transactionRoles: stored?.transactionRoles }, stored);

@@ -124,7 +124,8 @@ export const examine = async (
   return {
     ...state,
     ...(hasTables && scope !== undefined && { scope }),
-    bypasses: selectBypasses(bypasses, hasTables),
+    // A new resource is closed until its controller opens it, which the warning about the issuer covers.
+    bypasses: selectBypasses(seen.issuer === null ? seen.bypasses : bypasses, hasTables),
     probed: [...(await probeTransactions(database, resource, { lockMs })), ...probed],
   };
 };
@@ -203,7 +204,7 @@ const evaluateTransactions = async (
 ): Promise<Verification> => {
   const hasTables = wanted.tables.length > 0;
   const seen = { ...all, bypasses: selectBypasses(all.bypasses, hasTables) };
-  const probed = canBypassEnter(seen.advance, seen.bypasses)
+  const probed = [seen, wanted].some(({ advance }) => canBypassEnter(advance, seen.bypasses))
     ? []
     : await probeTransactions(database, resource, { lockMs, signal });
   const fault = findFault(resource, wanted, seen);

@@ -131,7 +131,7 @@ export const reconcileGuarantee = async (
   }
   if (last?.open !== undefined)
     return {
-      guarantee: last.guarantee ?? "Advisory",
+      guarantee: access.onGrant ? (last.guarantee ?? "Advisory") : "Advisory",
       open: last.open,
       openCause: last.openCause,
       consequence: last.consequence,

@@ -23,8 +23,16 @@ begin
     end if;
     return;
   end if;
-  if current_setting('fenceline.skip_ddl_guard', true) = 'on' and wanted in ('optional', 'absent') then
-    return;
+  -- An application with fenced transactions may run its migrations as the tables' owner, which the DDL guard would reject.
+  if wanted in ('new', 'absent') then
+    if current_setting('fenceline.skip_ddl_guard', true) = 'on' then
+      return;
+    elsif to_regclass('fenceline.transaction_role') is not null then
+      perform from fenceline.transaction_role;
+      if found then
+        return;
+      end if;
+    end if;
   end if;
   if not (select r.rolsuper from pg_roles r where r.rolname = current_user) then
     -- The DDL guard rejects commands that work without it, so an upgrade or repair does not add it.

@@ -17,7 +17,7 @@ begin
     into holder from pg_namespace n join pg_roles r on r.oid = n.nspowner where n.nspname = 'fenceline';
   -- The function outlasts event triggers that were dropped for a major upgrade, or that a restore skipped.
   perform set_config('fenceline.ddl_guard', case
-    when holder.rolname is null then 'optional'
+    when holder.rolname is null then 'new'
     when exists (select from pg_event_trigger e where e.evtname in ('fenceline_ddl', 'fenceline_drop', 'fenceline_rewrite')) then 'existing'
     when exists (select from pg_proc p where p.pronamespace = to_regnamespace('fenceline')::oid and p.proname = 'doorkeeper') then 'optional'
     else 'absent' end, true);

@@ -32,14 +32,15 @@ export const storedPolicy = (resource: string): Statement<TablePolicy> => ({
 /** Lists the transaction roles of one resource, or of all. `isUsable` is false if a role or its privileges are missing. */
 export const storedTransactionRoles = (
   resource?: string,
-): Statement<{ resource: string; role: string; isUsable: boolean }> => ({
-  text: sql`select t.resource, t.role, coalesce(has_schema_privilege(r.oid, 'fenceline', 'USAGE') and not exists (
-        select from pg_proc p, aclexplode(p.proacl) a
-          where p.pronamespace = 'fenceline'::regnamespace and a.grantee = 'fenceline_worker'::regrole
+): Statement<{ resource: string; role: string; isUsable: boolean; isSuperuser: boolean }> => ({
+  text: sql`select t.resource, t.role, r.rolsuper is true as "isSuperuser",
+      coalesce(has_schema_privilege(r.oid, 'fenceline', 'USAGE') and not exists (
+        select from pg_proc p where p.pronamespace = 'fenceline'::regnamespace
+            and p.proname ~ '^(enter|enter_key|(save|read)_checkpoint|effect_(claim|write))$'
             and not has_function_privilege(r.oid, p.oid, 'EXECUTE')), false) as "isUsable"
     from fenceline.transaction_role t left join pg_roles r on r.rolname::text = t.role
     where t.resource = coalesce(${resource}, t.resource) order by 1, 2`,
-  row: z.object({ resource: z.string(), role: z.string(), isUsable: z.boolean() }),
+  row: z.object({ resource: z.string(), role: z.string(), isUsable: z.boolean(), isSuperuser: z.boolean() }),
 });
 
 /** Replaces the transaction roles of a resource, and creates its high-water mark. Requires fenceline_owner. */

@@ -27,7 +27,9 @@ export const startApplication = async (server: PostgresServer, key?: string) => 
   if (installed.code !== 0) throw new Error(installed.stderr);
   await db.admin.query(createLogins);
   const issuer = await db.as("issuer");
-  if (key !== undefined)
+  if (key === undefined)
+    await issuer.query("select fenceline.reopen($1, 0, null, null, $2)", [resource, issuerName]);
+  else
     await issuer.query("select fenceline.reopen_keys($1, 0, '[]', 'unissued', $2)", [resource, issuerName]);
 
   const enter = (client: Client, token: number | null) =>

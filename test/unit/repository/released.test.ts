@@ -7,8 +7,12 @@ const released = readFileSync(path.join(import.meta.dirname, "../../released/sur
   .trim()
   .split("\n");
 
-/** Every manifest stays valid when a field of its spec becomes optional. */
-const relax = (line: string): string => line.replace(/^(\w+ · `spec\.[^`]+` · Required · )yes$/, "$1no");
+/** Every manifest stays valid although this field became optional. */
+const relax = (line: string): string =>
+  line.replace(
+    "`spec.boundary.postgresql.tables` · Required · yes",
+    "`spec.boundary.postgresql.tables` · Required · no",
+  );
 
 test("keeps the released exports, commands, HTTP API, CRDs, names, metrics and Helm values", async () => {
   const today = new Set(await inventory());

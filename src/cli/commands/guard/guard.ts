@@ -25,7 +25,7 @@ import {
   parseTables,
 } from "../../args/guard.ts";
 import { describeGuard, describeTransactions, guardSql } from "./sql.ts";
-import { hasOnlyTransactions, readGuarded } from "./resources.ts";
+import { readGuarded } from "./resources.ts";
 import { describeLeftoverRoles } from "./leftover-roles.ts";
 import { printable } from "../../output/text.ts";
 
@@ -77,9 +77,7 @@ export const install = async (flags: GuardFlags, deps: CliDeps): Promise<void> =
     await checkTables(database, tables);
     await checkPolicy(database, settings);
     await warnAboutBackups(database, deps);
-    const isTableless =
-      tables.length === 0 && (Boolean(flags.transactionRole) || (await hasOnlyTransactions(database)));
-    const ddlGuard = flags.ddlGuard ?? (isTableless && "skip");
+    const ddlGuard = flags.ddlGuard ?? (Boolean(flags.transactionRole) && "skip");
     const applied = await migrate(database, migrations, options.timeoutMs, { ddlGuard }).catch(
       (error: unknown) => {
         if (error instanceof AdministratorNeeded)
@@ -118,7 +116,7 @@ const mustBeOnlyResource = async (database: Database, resource: string): Promise
   if (others.length > 0)
     throw new CliError(
       "usage",
-      `${database.where}: --all would also remove the guards of ${others.join(", ")}: use --table to unguard ${resource}, or omit --resource to remove everything`,
+      `${database.where}: --all would also remove the guards of ${others.join(", ")}: use --table to unguard ${resource} or guard install --no-transaction-role to end its fenced transactions, or omit --resource to remove everything`,
     );
 };
 

@@ -18,15 +18,3 @@ export const readGuarded = (database: Database, meansNone = isUndefinedTable): P
         throw error;
       },
     );
-
-/** Whether the database has fenced transactions and no guarded table. False if the schema is too damaged to tell. */
-export const hasOnlyTransactions = async (database: Database): Promise<boolean> => {
-  try {
-    return (
-      (await readTransactionRoles(database)).length > 0 && (await database.run(guardedResources)).length === 0
-    );
-  } catch (error) {
-    if (error instanceof DatabaseError && error.kind === "rejected") return false;
-    throw error;
-  }
-};

@@ -20,17 +20,18 @@ begin
   if found then
     return;
   end if;
-  perform from unnest('{fenceline_worker, fenceline_owner}'::name[]
+  perform from unnest('{fenceline_worker}'::name[]
       || case when is_read then '{fenceline_reader, fenceline_issuer, fenceline_admin}'::name[] end) unlimited
     where pg_has_role(caller, unlimited, 'USAGE');
-  if not found then
+  -- The owner, and a role that was granted all functions of the schema, can execute this one without being limited.
+  if not found and not has_function_privilege(caller, 'fenceline.audits_tokens(text)', 'EXECUTE') then
     -- Clients that hold several locks skip those whose boundary is elsewhere, which they recognize by this error.
     if not is_read and not exists (select from fenceline.mark k where k.resource = wanted) then
       perform fenceline.unknown(wanted, null);
     end if;
     raise insufficient_privilege using
       message = format('role %I is not a transaction role of %s', caller, coalesce(wanted, 'every resource')),
-      hint = 'Correct the name of the resource, or add the role to its spec.boundary.postgresql.transactionRoles.';
+      hint = 'Correct the name of the resource, or add the role to its transactionRoles. If it has guarded tables, use a member of fenceline_worker.';
   end if;
 end
 $fn$

@@ -1,4 +1,4 @@
--- A resource belongs to the owners of its guarded tables, and to its transaction roles.
+-- A resource belongs to the owners of its guarded tables or, if it has none, to its transaction roles.
 
 create or replace function fenceline.may_manage(resource text) returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $fn$
@@ -15,7 +15,8 @@ begin
       hint = 'Ask the owner of every table of the resource, or a member of fenceline_owner.';
   end if;
   select t.role into other from fenceline.transaction_role t
-    where t.resource = $1 and fenceline.acts_as(session_user, to_regrole(quote_ident(t.role))::oid) is not true limit 1;
+    where t.resource = $1 and fenceline.acts_as(session_user, to_regrole(quote_ident(t.role))::oid) is not true
+      and not exists (select from fenceline.guarded g where g.resource = $1) limit 1;
   if found then
     raise exception using errcode = '42501', message = format('%s fences the transactions of another role, %I', $1, other),
       hint = 'Ask a member of every transaction role of the resource, or of fenceline_owner.';
