@@ -32,6 +32,7 @@ const prepareReader = async () => {
 };
 
 const pythonGuide = "docs/guides/python.md";
+const transactionsGuide = "docs/guides/transactions.md";
 
 /** Other files use the namespace `shop`. */
 const inOwnNamespace = (text: string) => text.replaceAll("shop", "guide");
@@ -65,7 +66,9 @@ test("the first-job tutorial works as printed", { timeout: 400_000 }, async () =
   expect(output.join("")).toContain("stale_fencing_token");
 });
 
-test("the Python guide's worker reaches a rejected write in pods", { timeout: 400_000 }, async () => {
+test("the Python guide's worker runs in pods, and moves to guarded tables and back", {
+  timeout: 400_000,
+}, async () => {
   const kubectl = (...args: string[]) => lab.kubectl(["-n", "guide", ...args]);
   onTestFinished(async () => {
     await kubectl("delete", "namespace", "guide", "--wait=false", "--ignore-not-found");
@@ -76,18 +79,35 @@ test("the Python guide's worker reaches a rejected write in pods", { timeout: 40
   await using server = await startReachable(inject("postgres"));
   const host = `${sandboxAddress}:${server.port}`;
   const url = `postgres://postgres@${host}/postgres?sslmode=disable`;
-  const table = /create table accounts[^"]+/.exec(readShellBlock(pythonGuide, "create table"))?.[0] ?? "";
-  await exec("psql", [url, "-c", table], { env });
-
-  const follow = async (text: string) => {
-    const block = inOwnNamespace(readShellBlock(pythonGuide, text));
-    const reader = { ...env, IMAGE: image, FENCELINE_DATABASE_URL: url };
-    return (await runMarkdownCommands(block.replace("postgres.tutorial.svc", host), reader, cwd)).join("");
+  const reader = { ...env, IMAGE: image, FENCELINE_DATABASE_URL: url };
+  const follow = async (page: string, text: string) => {
+    const block = inOwnNamespace(readShellBlock(page, text)).replace("postgres.tutorial.svc", host);
+    return (await runMarkdownCommands(block, reader, cwd)).join("");
   };
-  await follow("fenceline init");
-  await follow("kind: Deployment");
-  // The guide says to repeat this step if a renewal detects the loss before a write does.
-  await expect
-    .poll(() => follow("fenceline release"), { timeout: 120_000, interval: 1000 })
-    .toContain("lost: stale_fencing_token");
+  const slowly = { timeout: 120_000, interval: 1000 };
+  const readLogs = () => follow(pythonGuide, "kubectl logs").catch(() => "");
+  const listEvents = async () => (await readLogs()).match(/acquired|lost:/g)?.toSorted();
+
+  for (const step of ["create role app", "fenceline init", "kind: Deployment"])
+    await follow(pythonGuide, step);
+  await follow(transactionsGuide, "shop/reports");
+  await expect.poll(listEvents, slowly).toEqual(["acquired"]);
+  await follow(transactionsGuide, "--enforcement Audit");
+  await follow(pythonGuide, "fenceline release");
+  // A second loss would mean that guarding the table had stopped the holder.
+  await expect.poll(listEvents, slowly).toEqual(["acquired", "acquired", "lost:"]);
+  expect(await kubectl("get", "fr/accounts", "-o=jsonpath={.status.guarantee}")).toBe("Transactional");
+
+  const workerUrl = await kubectl("get", "secret/fenceline-accounts-worker", "-o=jsonpath={.data.url}");
+  await kubectl("patch", "secret/database", "--patch", JSON.stringify({ data: { url: workerUrl } }));
+  await kubectl("delete", "pods", "--all", "--grace-period=1");
+  await expect.poll(listEvents, slowly).toEqual(["acquired"]);
+  await follow(transactionsGuide, "--no-transaction-role");
+  // A renewal can detect the loss before a write does.
+  const takeOver = async () => {
+    await follow(pythonGuide, "fenceline release");
+    return readLogs();
+  };
+  await expect.poll(takeOver, slowly).toContain("lost: stale_fencing_token");
+  await follow(transactionsGuide, "guard remove");
 });

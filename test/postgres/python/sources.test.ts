@@ -15,6 +15,7 @@ test("ruff accepts the Python code", { timeout }, async () => {
     "--no-cache",
     "clients/python",
     "examples",
+    "test/applications/bank",
     "test/postgres/examples",
     "test/postgres/python",
     "test/support/release",
@@ -37,7 +38,7 @@ if (isLongRun)
     expect(await runPython(["-m", "mypy", ...flags, ...files], env)).toContain("no issues found");
   });
 
-test("the guide's test passes with the default fixture, outside the checkout", { timeout }, async () => {
+test("the guide's test passes with the installed fixture, outside the checkout", { timeout }, async () => {
   const directory = await mkdtemp(path.join(inject("postgres").folder, "python-guide-"));
   const guide = await readFile(path.join(root, "docs/guides/python.md"), "utf8");
   await writeFile(
@@ -71,12 +72,10 @@ test("the guide's worker reaches a rejected checkpoint with the LangGraph sectio
       /^RESOURCE[^]+?(?=^while)/m,
       findBlock("python", "StateGraph"),
     ),
-    "threads.yaml": findBlock("yaml", "checkpoints"),
   };
   const reader = prepareReader(files, await pythonVariables("langgraph"), programs);
   const output = await followGuide(page, reader, (commands) =>
     commands
-      .replace("--postgres", "--postgres -f threads.yaml")
       .replace(/^psql .*/m, findBlock("sh", "saver.setup"))
       .replaceAll(/^(pip |.*\.venv).*/gm, "")
       .replaceAll("shop/accounts", "shop/threads"),
