@@ -102,7 +102,7 @@ export const writePythonImage = async (
   const python = "/usr/bin/python3";
   const library = (await exec(python, ["-c", "import os; print(os.path.dirname(os.__file__))"])).trim();
   const fill = async (root: string) => {
-    await copyInto(root, python);
+    for (const file of [python, "/usr/share/zoneinfo/UTC"]) await copyInto(root, file);
     await cp(library, path.join(root, library), { recursive: true, filter: isNeededByPython });
     await mkdir(path.join(root, "app"));
     await exec("cp", ["--recursive", ...sources, path.join(root, "app")]);

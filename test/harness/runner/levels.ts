@@ -291,6 +291,7 @@ export const levels: readonly Level[] = [
     // The files that call `sharedNodes({ concurrent: true })`. They must be adjacent to overlap.
     startFirst: [
       "test/e2e/pods/jobs.test.ts",
+      "test/e2e/guides/django.test.ts",
       "test/e2e/guides/langgraph.test.ts",
       "test/e2e/guides/examples.test.ts",
       "test/e2e/guides/first-job.test.ts",

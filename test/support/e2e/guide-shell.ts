@@ -6,16 +6,16 @@ import { script } from "../cli/script.ts";
 import { readShellBlock, runMarkdownCommands } from "../markdown-commands.ts";
 
 /**
- * Prepares a reader's shell: a working directory, which is also `$RELEASE`, with `kubectl`, `helm` and `fenceline` on
- * PATH. Tests share the cluster, so `namespace` replaces the guide's `shop`.
+ * Prepares a reader's shell: a working directory, which is also `$RELEASE`, with `kubectl`, `helm`, `fenceline` and
+ * `programs` on PATH. Tests share the cluster, so `namespace` replaces the guide's `shop`.
  */
-export const openGuideShell = async (lab: NodesLab, namespace: string) => {
+export const openGuideShell = async (lab: NodesLab, namespace: string, programs: string[] = []) => {
   const directory = path.join(lab.folder, `guide-${namespace}`);
   await mkdir(directory);
   await symlink(script, path.join(directory, "fenceline"));
   const env = await shellEnvironment(lab.access);
   env["RELEASE"] = directory;
-  env["PATH"] = [directory, path.dirname(process.execPath), env["PATH"]].join(":");
+  env["PATH"] = [directory, path.dirname(process.execPath), ...programs, env["PATH"]].join(":");
   return {
     directory,
     /** Runs the page's `sh` block that contains `text`, and returns its output. */
