@@ -63,11 +63,11 @@ const openBrowser = (origin: string) => {
   };
   return async (page: string, fields: Record<string, string>) => {
     const form = await send(page);
-    expect(form.status, form.text).toBe(200);
+    expect({ page, ...form }).toEqual({ page, status: 200, text: expect.any(String) });
     const [, csrfmiddlewaretoken = ""] = /"csrfmiddlewaretoken" value="(\w+)"/.exec(form.text) ?? [];
     const body = new URLSearchParams({ ...fields, csrfmiddlewaretoken });
-    const { status, text } = await send(page, { method: "POST", body });
-    expect(status, text).toBe(302);
+    const response = await send(page, { method: "POST", body });
+    expect({ page, ...response }).toEqual({ page, status: 302, text: "" });
   };
 };
 

@@ -155,6 +155,7 @@ export const levels: readonly Level[] = [
       "test/postgres/examples/celery.test.ts",
       "test/postgres/python/package.test.ts",
       "test/postgres/python/sources.test.ts",
+      "test/postgres/python/django.test.ts",
       "test/postgres/migration-tools.test.ts",
       "test/postgres/quickstart.test.ts",
       "test/postgres/readme.test.ts",

@@ -14,7 +14,7 @@ test("superseded Django jobs commit nothing, while the admin pages and migration
   await using dev = await startDev(home, ["--postgres", "--transactions", "--lease", "600"]);
   const cli = async (...args: string[]) => {
     const run = fenceline(args, { HOME: home });
-    expect(await run.ended, run.stderr()).toBe(0);
+    expect([await run.ended, run.stderr()]).toEqual([0, expect.any(String)]);
     return run.stdout();
   };
   const env = {
