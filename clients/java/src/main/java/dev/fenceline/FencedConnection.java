@@ -40,11 +40,12 @@ final class FencedConnection {
 
   private Object intercept(Method method, Object[] arguments, SqlCall<Object> proceed) throws SQLException {
     switch (method.getName()) {
-      case "commit" -> prepareCommit();
+      case "commit" -> prepareCommit(true);
       case "setAutoCommit" -> {
         // Enabling autocommit commits the open transaction.
-        if (hasEntered && (boolean) arguments[0]) {
-          prepareCommit();
+        if ((boolean) arguments[0]) {
+          // Without an entry, a lost lock must not prevent Spring from resetting the connection after a rollback.
+          prepareCommit(hasEntered);
         }
       }
       case "rollback" -> {
@@ -117,7 +118,7 @@ final class FencedConnection {
       enter();
       var result = proceed.call();
       statement.setFetchSize(fetchSize);
-      prepareCommit();
+      prepareCommit(true);
       target.commit();
       return result;
     } catch (SQLException | RuntimeException | Error error) {
@@ -148,9 +149,11 @@ final class FencedConnection {
   }
 
   /** Rolls back after a loss, even if the application has caught the first exception, and after an unfenced write. */
-  private void prepareCommit() throws SQLException {
+  private void prepareCommit(boolean needsLocks) throws SQLException {
     try {
-      locks.forEach(Lock::check);
+      if (needsLocks) {
+        locks.forEach(Lock::check);
+      }
       if (isTransactional && !target.getAutoCommit()) {
         Guard.requireFenced(target, hasEntered);
       }
