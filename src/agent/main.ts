@@ -76,6 +76,7 @@ const serve = async (environment: AgentEnvironment): Promise<void> => {
       log,
       label: config.label,
       key: config.key,
+      usesConnectionTokens: config.connectionTokens,
     }),
   );
   const [hold] = holds;

@@ -29,6 +29,8 @@ export interface ResourceHoldDeps {
   /** The holder's display name. */
   label: string | undefined;
   key?: string | undefined;
+  /** Whether the pod has the connection-tokens annotation. */
+  usesConnectionTokens: boolean;
 }
 
 export interface ResourceHold {
@@ -254,6 +256,11 @@ export const makeResourceHold = (namespace: string, name: string, deps: Resource
           },
           "granted",
         );
+        if (deps.usesConnectionTokens && end.fencedTransactions && !end.connectionTokens)
+          log.warn(
+            { resource },
+            "fenceline.dev/connection-tokens does not fence this resource, which has transactionRoles: call fenceline.enter in each transaction, or guard its tables and set connectionTokens: true",
+          );
         return end;
       }
       if (current === holding) {

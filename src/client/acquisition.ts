@@ -41,6 +41,8 @@ export interface Holding extends AsyncDisposable {
   readonly guarantee: Guarantee;
   /** Set if the resource accepts the token from `connectionOptions`. */
   readonly connectionTokens?: true;
+  /** Set if the resource has `transactionRoles`, whatever the guarantee. */
+  readonly fencedTransactions?: true;
   /** Number of unresolved side effects left by earlier holders. `openEffects()` lists them. */
   readonly openEffects?: number;
   /** The trace ID of the `traceparent` option, if that was valid. */
@@ -149,7 +151,7 @@ export const acquireLease = async (
   const { resource, key } = acquisition;
   const { hold, end } = await waitForGrant(acquisition, options);
   if (end.kind !== "granted") throw toAcquireError(acquisition, end, options.signal);
-  const { token, guarantee, connectionTokens, openEffects } = end;
+  const { token, guarantee, connectionTokens, fencedTransactions, openEffects } = end;
   const traceId = parseTraceId(options.traceparent);
   registerAttempt(hold);
   let releasing = false;
@@ -160,6 +162,7 @@ export const acquireLease = async (
     token,
     guarantee,
     ...(connectionTokens === true && { connectionTokens }),
+    ...(fencedTransactions === true && { fencedTransactions }),
     ...(openEffects !== undefined && { openEffects }),
     ...(traceId !== undefined && { traceId }),
     lost: hold.lost,

@@ -1,12 +1,12 @@
 import { formatConnectionOptions } from "../core/connection-tokens.ts";
-import { checkFences, type Fence } from "./fence-statements.ts";
+import { checkFences, type Fence, hasFencedTransactions } from "./fence-statements.ts";
 
 /**
  * The PostgreSQL startup option that presents the tokens of `fences` in every transaction of a connection. Use it for
  * libraries that run their own transactions. The resource needs `connectionTokens: true`.
  *
- * @throws TypeError if `fences` is empty, a resource name, key or token is invalid, or a `Transactional` resource
- * would ignore the option.
+ * @throws TypeError if `fences` is empty, a resource name, key or token is invalid, or a resource with
+ * `transactionRoles` would ignore the option.
  * @example
  * ```ts
  * const saver = new PostgresSaver(new Pool({ options: connectionOptions(holding) }));
@@ -21,10 +21,10 @@ export const connectionOptions = (fences: Fence | readonly Fence[]): string => {
       throw new TypeError(
         `${JSON.stringify(resource)} is not a valid resource name: write namespace/name, with lower-case letters, digits and dashes`,
       );
-  for (const { resource, guarantee, connectionTokens } of [fences].flat())
-    if (guarantee === "Transactional" && connectionTokens !== true)
+  for (const fence of [fences].flat())
+    if (hasFencedTransactions(fence) && fence.connectionTokens !== true)
       throw new TypeError(
-        `connectionOptions would not fence ${resource}, whose guarantee is Transactional: use withFence, or guard its tables and set connectionTokens: true`,
+        `connectionOptions would not fence ${fence.resource}, which has transactionRoles: use withFence, or guard its tables and set connectionTokens: true`,
       );
   return formatConnectionOptions(entries);
 };

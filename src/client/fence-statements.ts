@@ -14,7 +14,9 @@ export interface Fence {
   token: bigint | string;
   /** Aborted when the lease is lost. No transaction starts after that. */
   lost?: AbortSignal;
-  /** The grant's guarantee. `Transactional` enables the checks that replace the triggers of guarded tables. */
+  /** Whether the resource has `transactionRoles`. Enables the checks that replace the triggers of guarded tables. */
+  fencedTransactions?: boolean | undefined;
+  /** The grant's guarantee. `Transactional` implies `fencedTransactions`, which the sidecar's files omit. */
   guarantee?: string | null | undefined;
   /** Whether the resource accepts connection tokens. */
   connectionTokens?: boolean | undefined;
@@ -37,20 +39,23 @@ export interface CheckedFence {
   isTransactional: boolean;
 }
 
+export const hasFencedTransactions = ({ fencedTransactions, guarantee }: Fence): boolean =>
+  fencedTransactions === true || guarantee === "Transactional";
+
 export const checkFence = (fence: Fence): CheckedFence => {
   const token = typeof fence.token === "bigint" ? parseToken(String(fence.token)) : parseToken(fence.token);
   if (token === undefined || token < 1n)
     throw new TypeError(
       `the token of ${fence.resource} is ${JSON.stringify(String(fence.token))}: it must be decimal digits, 1 to 9223372036854775807`,
     );
-  const { resource, key, lost, guarantee } = fence;
+  const { resource, key, lost } = fence;
   return {
     resource,
     key,
     scope: checkedScope(fence),
     token,
     lost,
-    isTransactional: guarantee === "Transactional",
+    isTransactional: hasFencedTransactions(fence),
   };
 };
 

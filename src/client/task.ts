@@ -88,13 +88,15 @@ const makeTaskRun = <Checkpoint>(
   attempt: RunningAttempt,
   step: RunStep,
 ): TaskRun<Checkpoint> => {
-  const { resource, key, token, guarantee, connectionTokens, openEffects, lost } = holding;
+  const { resource, key, token, guarantee, connectionTokens, fencedTransactions, openEffects, lost } =
+    holding;
   return {
     resource,
     ...(key !== undefined && { key }),
     token,
     guarantee,
     ...(connectionTokens && { connectionTokens }),
+    ...(fencedTransactions && { fencedTransactions }),
     ...(openEffects !== undefined && { openEffects }),
     lost,
     state: () => holding.state(),

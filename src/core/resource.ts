@@ -32,6 +32,8 @@ export interface ResourceSpec {
     advance: "OnGrant" | "OnFirstWrite";
     /** Whether the boundary accepts tokens in connection options. */
     connectionTokens?: boolean | undefined;
+    /** Whether the spec sets `transactionRoles`. */
+    fencedTransactions?: boolean | undefined;
     /** The canonical serialization of `spec.boundary`, used in the boundary hash. */
     text: string;
     /** The boundary's display name. */

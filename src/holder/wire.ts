@@ -39,6 +39,8 @@ export interface Grant extends LeaseTiming {
   boundary?: string | undefined;
   /** Whether the boundary accepts tokens in connection options. */
   connectionTokens?: boolean | undefined;
+  /** Whether the resource sets `transactionRoles`. Unlike the guarantee, this does not depend on a probe. */
+  fencedTransactions?: boolean | undefined;
 }
 
 /** Whether the lease was released, or why it had already ended. */
@@ -95,6 +97,7 @@ export const readGrant = (body: unknown): Grant | undefined => {
     openEffects: countOf(body["openEffects"]),
     boundary: textOf(body["boundary"]),
     connectionTokens: body["connectionTokens"] === true || undefined,
+    fencedTransactions: body["fencedTransactions"] === true || undefined,
   };
 };
 

@@ -112,6 +112,7 @@ const expectFencedTransactions = async (dev: Awaited<ReturnType<typeof startDev>
     await stale.release();
     await using current = await dev.acquire(resource, key);
     expect([stale.guarantee, current.guarantee]).toEqual(["Transactional", "Transactional"]);
+    expect(current.fencedTransactions).toBe(true);
     expect([await write(enter(stale)), await write(enter(current)), await write("")]).toEqual([
       "FNC01",
       "00000",

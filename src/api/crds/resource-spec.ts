@@ -44,6 +44,7 @@ export const resourceSpec = ({ metadata, spec, status, lostFields }: FencedResou
     type: spec.boundary.type,
     advance: spec.boundary.advance,
     connectionTokens: spec.boundary.postgresql?.connectionTokens,
+    fencedTransactions: spec.boundary.postgresql?.transactionRoles === undefined ? undefined : true,
     text: JSON.stringify(spec.boundary),
     name: boundaryName(spec.boundary),
     connection: connectionId(spec.boundary),

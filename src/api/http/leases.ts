@@ -92,6 +92,12 @@ export const acquireResponse = z.object({
     .boolean()
     .optional()
     .describe("True if the boundary accepts the token in PostgreSQL connection options."),
+  fencedTransactions: z
+    .boolean()
+    .optional()
+    .describe(
+      "True if the resource sets `transactionRoles`, whatever the guarantee: a write without a token may be accepted.",
+    ),
   openEffects: z
     .int()
     .optional()

@@ -50,6 +50,12 @@ export const grantedLock = z.object({
   key: z.string().optional(),
   token: tokenCodec.describe("The fencing token."),
   guarantee: z.enum(guarantees),
+  fencedTransactions: z
+    .boolean()
+    .optional()
+    .describe(
+      "True if the resource sets `transactionRoles`, whatever the guarantee: a write without a token may be accepted.",
+    ),
   gatewayUrl: z.string().optional().describe("Base URL for a provider SDK, if the boundary is a gateway."),
 });
 

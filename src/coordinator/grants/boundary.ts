@@ -259,6 +259,7 @@ const buildGrant = async (
     advanced,
     boundary: resource.boundary.type,
     connectionTokens: resource.boundary.connectionTokens,
+    fencedTransactions: resource.boundary.fencedTransactions,
     openEffects: effects?.open,
   };
 };

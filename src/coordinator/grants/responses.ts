@@ -62,6 +62,7 @@ export interface Granted {
   /** The type of the boundary. */
   boundary: string;
   connectionTokens: boolean | undefined;
+  fencedTransactions: boolean | undefined;
   /** Number of unresolved side effects left by earlier holders. Undefined if no count is available. */
   openEffects: number | undefined;
 }

@@ -204,6 +204,7 @@ export const addRoutes = (app: HttpsApp, { coordinator, auth, log, state, onReje
       advanced: granted.advanced,
       boundary: granted.boundary,
       connectionTokens: granted.connectionTokens,
+      fencedTransactions: granted.fencedTransactions,
       openEffects: granted.openEffects,
     });
   });

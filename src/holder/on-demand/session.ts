@@ -59,6 +59,7 @@ const describeGrant = ({ url, leases, task }: SessionDeps) => ({
     key: lease.key,
     token: lease.grant.token.toString(),
     guarantee: lease.grant.guarantee,
+    fencedTransactions: lease.grant.fencedTransactions,
     gatewayUrl: hasGateway(lease) ? `${url}/gateway/${index}` : undefined,
   })),
   task: task?.description,

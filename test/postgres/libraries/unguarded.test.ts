@@ -21,10 +21,11 @@ await db.admin.query(`create role app login;
   create table entries (item text);
   alter table entries owner to app;
   select fenceline.configure_transactions('shop/entries', '{app}')`);
-await db.advance("shop/entries", 42);
+await db.admin.query("select fenceline.reopen('shop/entries', 42, 'pod:a/42', null, 'cluster')");
 
 const configOf = (user: string) => ({ host: "127.0.0.1", port: server.port, user, database: db.name });
-const fence = { resource: "shop/entries", token: 42n, guarantee: "Transactional" };
+// A grant is Advisory before the first probe.
+const fence = { resource: "shop/entries", token: 42n, guarantee: "Advisory", fencedTransactions: true };
 const stale = { ...fence, token: 41n };
 const nothing = async () => undefined;
 const readItems = async () => (await db.admin.query("select item from entries")).rows.map(({ item }) => item);

@@ -70,6 +70,7 @@ def test_stays_fenced_after_a_rollback_to_its_first_savepoint(fenceline_dev, beg
 
 def test_does_not_commit_a_transaction_that_replaced_the_fenced_one(fenceline_dev, begin, key, add, read_items):
     with suppress(LockLost), lock("shop/entries", key) as old:
+        old.grant["locks"][0]["guarantee"] = "Advisory"  # As before the first probe.
         with pytest.raises(LockError, match="unfenced_transaction"), begin(old) as execute:
             execute("rollback and chain")
             with fenceline_dev.take_over(old):

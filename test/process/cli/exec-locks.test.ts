@@ -97,10 +97,21 @@ it("reports a nested exec of a held lock, but replaces an inherited token that i
 });
 
 it("explains Transactional, and runs nothing if the resource would ignore --connection-tokens", async () => {
-  coordinator.on["acquire"] = () => granted("1", { guarantee: "Transactional" });
+  coordinator.on["acquire"] = () => granted("1", { guarantee: "Transactional", fencedTransactions: true });
   const run = exec(coordinator, print, ["--connection-tokens", "PGOPTIONS"]);
   expect([await run.ended, run.stdout(), locks("release")]).toEqual([120, "", ["shop/orders"]]);
   expect(run.stderr()).toMatch(/writes without a token are not[^]+would not fence shop\/orders/);
+});
+
+it("rejects --connection-tokens for an Advisory grant with fenced transactions, although another lock accepts them", async () => {
+  coordinator.on["acquire"] = () =>
+    granted(
+      "1",
+      coordinator.count("acquire") === 1 ? { connectionTokens: true } : { fencedTransactions: true },
+    );
+  const run = exec(coordinator, print, [...stock, "--connection-tokens", "PGOPTIONS"]);
+  expect([await run.ended, run.stdout()]).toEqual([120, ""]);
+  expect(run.stderr()).toContain("would not fence shop/stock");
 });
 
 it.each([

@@ -95,6 +95,16 @@ describe.concurrent("the agent", { timeout: 60_000 }, () => {
     expect(coordinator.calls.filter(({ verb, body }) => verb !== "pod" && body["key"] !== "ü")).toEqual([]);
   });
 
+  it("warns if a resource with fenced transactions ignores the pod's connection tokens", async ({
+    coordinator,
+    agent,
+    expect,
+  }) => {
+    coordinator.on["acquire"] = () => granted("42", { fencedTransactions: true });
+    const run = await start(coordinator, agent, { FENCELINE_CONNECTION_VARIABLES: "PGOPTIONS" });
+    await expect.poll(() => run.log()).toMatch(/connection-tokens does not fence.*connectionTokens: true/);
+  });
+
   it("contends again after it was restarted with a lost lease", async ({ coordinator, agent, expect }) => {
     reportApp(coordinator, waiting("ImagePullBackOff"));
     const first = await start(coordinator, agent);

@@ -24,6 +24,10 @@ test.each([
   [{ resource: "shop/orders -c role=admin", token: 1n }, "not a valid resource name"],
   [{ resource: "shop/orders", token: "1,shop/stock:2" }, "must be decimal digits"],
   [{ resource: "shop/orders", token: 1n, guarantee: "Transactional" }, "would not fence shop/orders"],
+  [
+    { resource: "shop/a", token: 1n, guarantee: "Advisory", fencedTransactions: true },
+    "would not fence shop/a",
+  ],
   [{ resource: "shop/orders", key: "", token: 1n }, "1 to 256 bytes"],
 ])("rejects %o", (fences, message) => {
   expect(() => connectionOptions(fences)).toThrow(message);

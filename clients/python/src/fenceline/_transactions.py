@@ -54,7 +54,7 @@ def has_guarantee(held: Lock, guarantee: str) -> bool:
 
 def is_transactional(held: Lock) -> bool:
     """Whether the tables may lack a trigger, which would reject a write without a token."""
-    return has_guarantee(held, "Transactional")
+    return any(one.get("fencedTransactions") for one in held._grant.get("locks", []))
 
 
 def _name_isolation(level: object) -> str | None:

@@ -86,7 +86,7 @@ def fenced(held: Lock, engine: _Engine) -> _Engine:
         def execute(sql: str, values: Values) -> Row:
             return _execute(connection, sql, values) if connection.get_transaction() in entered else None
 
-        # A resource with fenced transactions is Advisory until its next probe, for example after a database restart.
+        # A 0.3.0 agent reports a resource with fenced transactions only as Advisory.
         may_lack_triggers = is_transactional(held) or not has_guarantee(held, "Fenced")
         try:
             # No event precedes a write on the driver's cursor. A token that is still current also covers that write.

@@ -61,16 +61,14 @@ export const connectionTokens: ExecFeature = ({ flags: { connectionTokens: flag 
     if (problem !== undefined) throw new CliError("usage", `--connection-tokens: ${problem}`);
   }
   return (grants) => {
-    if (!grants.some((grant) => grant.connectionTokens)) {
-      if (flag === undefined) return {};
-      // No trigger would reject the command's writes, so it would appear to be fenced.
-      const unfenced = grants.find(({ guarantee }) => guarantee === "Transactional");
-      if (unfenced !== undefined)
-        throw new CliError(
-          "usage",
-          `--connection-tokens would not fence ${unfenced.resource}, whose guarantee is Transactional: call fenceline.enter in each transaction, or guard its tables and set connectionTokens: true`,
-        );
-    }
+    if (flag === undefined && !grants.some((grant) => grant.connectionTokens)) return {};
+    // No trigger would reject the command's writes, so it would appear to be fenced.
+    const unfenced = grants.find((grant) => grant.fencedTransactions && !grant.connectionTokens);
+    if (flag !== undefined && unfenced !== undefined)
+      throw new CliError(
+        "usage",
+        `--connection-tokens would not fence ${unfenced.resource}, which has transactionRoles: call fenceline.enter in each transaction, or guard its tables and set connectionTokens: true`,
+      );
     return addConnectionTokens(variables, env, listTokens(env, grants));
   };
 };

@@ -3,15 +3,20 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fenceline.FencedDataSource;
+import dev.fenceline.Fenceline;
 import dev.fenceline.LockLostException;
 import dev.fenceline.LockRequest;
 import java.io.IOException;
 import java.io.StringReader;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
@@ -79,12 +84,40 @@ class UnguardedTest extends Fixture {
   }
 
   @Test
+  void checksCommitWhileGuaranteeIsAdvisory() throws SQLException, IOException {
+    // dev waits for the first probe, so a scripted agent repeats a real grant as Advisory.
+    try (var real = entries.acquire(); var server = new ServerSocket(0, 1, InetAddress.getByName("127.0.0.1"))) {
+      var url = "http://127.0.0.1:" + server.getLocalPort() + "/v1/locks";
+      var granted = CompletableFuture.supplyAsync(new Fenceline(url).lock("shop/entries", key)::acquire);
+      var response = """
+          HTTP/1.1 200 OK\r
+          \r
+          {"state": "held", "url": "%s", "locks": [{"resource": "shop/entries", "key": "%s", "token": "%s", \
+          "guarantee": "Advisory", "fencedTransactions": true}]}
+          """.formatted(url, key, real.grants().get(0).token());
+      try (var agent = server.accept()) {
+        agent.getOutputStream().write(response.getBytes(StandardCharsets.UTF_8));
+        try (var connection = granted.join().fence(database).getConnection()) {
+          connection.setAutoCommit(false);
+          connection.createStatement().execute("rollback");
+          add(connection, "unfenced");
+          assertCode("unfenced_transaction", connection::commit);
+        }
+      }
+    }
+    assertEntries();
+  }
+
+  @Test
   void doesNotCommitWriteOnReadOnlyConnection() throws SQLException {
     var lenient = connect("user=app&readOnlyMode=ignore");
     try (var lock = entries.acquire(); var connection = lock.fence(lenient).getConnection()) {
       connection.setReadOnly(true);
       connection.createStatement().execute("select from entries");
       assertCode("unfenced_transaction", () -> add(connection, "unfenced"));
+      connection.setAutoCommit(false);
+      add(connection, "unfenced");
+      assertCode("unfenced_transaction", () -> connection.setAutoCommit(true));
     }
     assertEntries();
   }
@@ -99,6 +132,8 @@ class UnguardedTest extends Fixture {
       connection.commit();
       copy.copyIn("copy entries from stdin", new StringReader(key + "\tunfenced"));
       assertCode("unfenced_transaction", connection::commit);
+      copy.copyIn("copy entries from stdin", new StringReader(key + "\tunfenced"));
+      assertCode("unfenced_transaction", () -> connection.setAutoCommit(true));
     }
     assertEntries("fenced");
   }

@@ -26,6 +26,7 @@ public final class Lock implements AutoCloseable {
   private final AgentCall stream;
   private final String url;
   private final List<Grant> grants;
+  private final boolean isTransactional;
   private final Map<?, ?> taskJson;
   private final Set<AgentCall> callsInFlight = ConcurrentHashMap.newKeySet();
   private final AtomicReference<String> endReason = new AtomicReference<>();
@@ -40,6 +41,8 @@ public final class Lock implements AutoCloseable {
     this.stream = stream;
     url = (String) json.get("url");
     grants = locks.stream().map(lock -> Grant.from((Map<?, ?>) lock)).toList();
+    isTransactional = locks.stream()
+        .anyMatch(lock -> Boolean.TRUE.equals(((Map<?, ?>) lock).get("fencedTransactions")));
     taskJson = (Map<?, ?>) json.get("task");
   }
 
@@ -157,7 +160,7 @@ public final class Lock implements AutoCloseable {
 
   /** Whether the tables may lack a trigger, which would reject a write without a token. */
   boolean isTransactional() {
-    return grants.stream().anyMatch(grant -> "Transactional".equals(grant.guarantee()));
+    return isTransactional;
   }
 
   boolean hasEnded() {
