@@ -16,6 +16,8 @@ export interface ResourceUse {
   record(lock: LockName, lease: LeaseView): void;
   /** Whether the resource or one of its keys has an unexpired holder or a reported waiter, or had one just now. */
   isActive(resource: `${string}/${string}`): boolean;
+  /** The number of resources whose last use is remembered. */
+  size(): number;
 }
 
 interface ResourceUseDeps {
@@ -30,7 +32,19 @@ const activeAfterUseMs = 10_000;
 const recheckAfterMs = 1_000;
 
 export const makeResourceUse = ({ clock, cache, resources }: ResourceUseDeps): ResourceUse => {
+  /** Oldest first. */
   const usedAt = new Map<string, MonoTime>();
+
+  /** Also drops old entries, because `isActive` is never called for most resources, or on a standby. */
+  const markUsed = (resource: string): void => {
+    const now = clock.mono();
+    usedAt.delete(resource);
+    usedAt.set(resource, now);
+    for (const [other, at] of usedAt) {
+      if (elapsed(at, now) < activeAfterUseMs) break;
+      usedAt.delete(other);
+    }
+  };
 
   const isHeld = (lock: LockName): boolean => {
     const known = cache.get(lock);
@@ -44,16 +58,17 @@ export const makeResourceUse = ({ clock, cache, resources }: ResourceUseDeps): R
 
   return {
     record(lock, { holder }) {
-      if (holder !== undefined) usedAt.set(keyOf(lock), clock.mono());
+      if (holder !== undefined) markUsed(keyOf(lock));
     },
     isActive(resource) {
       const last = usedAt.get(resource);
       const unusedMs = last === undefined ? Infinity : elapsed(last, clock.mono());
       if (unusedMs < recheckAfterMs) return true;
       const [namespace = "", name = ""] = resource.split("/");
-      if (isInUse({ namespace, name })) usedAt.set(resource, clock.mono());
+      if (isInUse({ namespace, name })) markUsed(resource);
       else if (unusedMs >= activeAfterUseMs) usedAt.delete(resource);
       return usedAt.has(resource);
     },
+    size: () => usedAt.size,
   };
 };
