@@ -6,6 +6,8 @@
  * | active | any | every second, and for blocked workers |
  * | idle | failed its last check | in turn: one set of credentials per server and second |
  * | idle | otherwise | never |
+ *
+ * When an idle resource's poll shows that its server responds again, all failing resources on that server are checked.
  */
 import type { Database } from "../../postgres/database.ts";
 import { DatabaseError } from "../../postgres/errors.ts";
@@ -34,6 +36,8 @@ interface PollDeps {
   list: () => Iterable<PolledBoundary>;
   pollBlockers: ReturnType<typeof makeBlockerPoll>;
 }
+
+const hasResponded = ({ seen }: PolledBoundary): boolean => seen !== undefined && seen !== noResponse;
 
 /** Returns a fingerprint of each boundary's state, for change detection. */
 const readFingerprints = async (
@@ -69,6 +73,8 @@ export const pollBoundaries = async (
   const failed = new AbortController();
   const ended = AbortSignal.any([signal, failed.signal]);
   const lastRound = new WeakMap<BoundaryConnection, number>();
+  /** The servers whose last poll of a failing resource had no response. */
+  const silent = new WeakSet<IdleQueue>();
 
   const start = (subject: BoundaryConnection | IdleQueue, poll: () => Promise<void>): void => {
     if (polls.has(subject)) return;
@@ -91,8 +97,7 @@ export const pollBoundaries = async (
   const pollActive = async ({ active }: BoundaryConnection, of: readonly PolledBoundary[]) => {
     await pollMarks(active, of);
     // A second timeout would delay the poll that notices the database's recovery.
-    if (of.some(({ seen }) => seen !== noResponse))
-      for (const key of await pollBlockers(active, of, signal)) changed(key);
+    if (of.some(hasResponded)) for (const key of await pollBlockers(active, of, signal)) changed(key);
   };
 
   /** No request can prompt this check: a resource that is not guarded yet rejects them before any commit. */
@@ -100,10 +105,14 @@ export const pollBoundaries = async (
     const roundOf = ({ connection }: PolledBoundary) => lastRound.get(connection) ?? 0;
     const { connection } = ofServer.reduce((oldest, one) => (roundOf(one) < roundOf(oldest) ? one : oldest));
     lastRound.set(connection, round);
-    await pollMarks(
-      { ...connection.idle, ...connection.queue.open(connection, () => false) },
-      ofServer.filter((one) => one.connection === connection),
-    );
+    const { idle, queue } = connection;
+    const polled = ofServer.filter((one) => one.connection === connection);
+    // Credentials that work all along show no recovery, even if they follow some that never do.
+    const wasResponding = polled.some(hasResponded);
+    await pollMarks({ ...idle, ...queue.open(connection, () => false) }, polled);
+    if (!polled.some(hasResponded)) silent.add(queue);
+    else if (silent.delete(queue) && !wasResponding)
+      for (const other of ofServer) if (other.connection !== connection) changed(other.key);
   };
 
   const startPolls = (round: number): void => {
