@@ -42,6 +42,48 @@ test("100 resources whose database does not respond delay another by one second"
   expect(started).toContain("healthy");
 });
 
+/** One host and port with 100 sets of credentials whose statements time out after 5 s. */
+const makeSharedServer = () => {
+  const clock = makeFakeClock();
+  const queue = makeIdleQueue(clock, () => 101);
+  const open = (responseMs: number) => {
+    const run = () => new Promise<never[]>((resolve) => clock.timer(responseMs, () => resolve([])));
+    const pool = { run, closeUnused: async () => {} };
+    return queue.open({ active: pool, idle: pool }, () => false);
+  };
+  const silent = Array.from({ length: 100 }, () => open(5_000));
+  return {
+    clock,
+    open,
+    checkSilent: () => silent.forEach((runner) => void runner.run(statement)),
+    finishesWithin: async (ms: number, runner: ReturnType<typeof open>) => {
+      const finished = runner.run(statement).then(() => true);
+      await clock.advance(ms);
+      return Promise.race([finished, settle().then(() => false)]);
+    },
+  };
+};
+
+test("each turn of a new resource goes before 100 sets of credentials that stop responding", async () => {
+  const { clock, open, checkSilent, finishesWithin } = makeSharedServer();
+  checkSilent();
+  await clock.advance(100);
+  const added = open(5);
+  for (let turn = 0; turn < 3; turn += 1) expect(await finishesWithin(1_100, added)).toBe(true);
+});
+
+test("100 sets of credentials that stalled in their last turn delay no other, and still get turns", async () => {
+  const { clock, open, checkSilent, finishesWithin } = makeSharedServer();
+  const healthy = open(5);
+  const slow = open(1_500);
+  void slow.run(statement);
+  checkSilent();
+  await clock.advance(30_000);
+  checkSilent();
+  for (let turn = 0; turn < 3; turn += 1) expect(await finishesWithin(100, healthy)).toBe(true);
+  expect(await finishesWithin(30_000, slow)).toBe(true);
+});
+
 test("a resource that becomes active leaves the queue", async () => {
   const { queue, started, login } = makeSilentServer();
   for (const name of ["a", "b", "c", "d"]) login(name)();
