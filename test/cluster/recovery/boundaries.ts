@@ -4,6 +4,7 @@ import path from "node:path";
 import { metadataKind } from "../../../src/boundary/kubernetes/objects.ts";
 import { fetchPublished } from "../../../src/client/s3.ts";
 import { formatTokenEntry } from "../../../src/core/connection-tokens.ts";
+import type { Guarantee } from "../../../src/core/resource.ts";
 import type { Token } from "../../../src/core/token.ts";
 import { bucket, connectAs, credentialsOf } from "../../harness/seaweedfs/server.ts";
 import { type Held, pathOf } from "../../support/fenceline/caller.ts";
@@ -18,7 +19,7 @@ export const accepted = "accepted";
 export interface TestBoundary {
   /** `spec.boundary`. */
   spec: object;
-  guarantee: "Fenced" | "Idempotent" | "Advisory";
+  guarantee: Guarantee;
   /** Other objects that belong to the resource's manifest. */
   manifests?: object[];
   install?(): Promise<unknown>;
@@ -48,7 +49,7 @@ const none: BoundaryFactory = ({ replicas }, name) => {
 
 const postgres =
   (which: keyof Site["databases"]): BoundaryFactory =>
-  ({ databases }, name, { keyed, connectionTokens }) => {
+  ({ databases }, name, { keyed, connectionTokens, transactions }) => {
     const database = databases[which];
     const resource = `${namespace}/${name}`;
     const table = name.replaceAll("-", "_");
@@ -57,19 +58,25 @@ const postgres =
       ? `select fenceline.guard_keys('${table}', '${resource}', 'id')`
       : `select fenceline.guard('${table}', '${resource}')`;
     const policy = `select fenceline.configure_policy('${resource}', connection_tokens => true); ${guard}`;
+    const { role, fields, setup } = transactions
+      ? {
+          role: "app",
+          fields: { transactionRoles: ["app"] },
+          setup: `alter table ${table} owner to app; select fenceline.configure_transactions('${resource}', '{app}')`,
+        }
+      : {
+          role: "worker",
+          fields: {
+            tables: [{ name: table, ...(keyed && { keyColumn: "id" }) }],
+            ...(connectionTokens && { connectionTokens }),
+          },
+          setup: `alter table ${table} owner to owner; grant insert on ${table} to worker;
+            ${guard}; ${connectionTokens ? policy : ""}`,
+        };
     return {
-      spec: {
-        type: "PostgreSQL",
-        postgresql: {
-          secretRef: { name: which },
-          tables: [{ name: table, ...(keyed && { keyColumn: "id" }) }],
-          ...(connectionTokens && { connectionTokens }),
-        },
-      },
-      guarantee: "Fenced",
-      install: () =>
-        administer(`create table ${table} (id text, entry text); alter table ${table} owner to owner;
-          grant insert on ${table} to worker; ${guard}; ${connectionTokens ? policy : ""}`),
+      spec: { type: "PostgreSQL", postgresql: { secretRef: { name: which }, ...fields } },
+      guarantee: transactions ? "Transactional" : "Fenced",
+      install: () => administer(`create table ${table} (id text, entry text); ${setup}`),
       async write({ token, key }, entry) {
         const enter =
           key === undefined
@@ -78,7 +85,7 @@ const postgres =
         const text = `${connectionTokens ? "" : enter} insert into ${table} values ('${key ?? ""}', '${entry}')`;
         const options = carrying(formatTokenEntry({ resource, key, token: BigInt(token) as Token }));
         const state = await stateOf(
-          database.connect("worker", (client) => client.query(text), connectionTokens ? options : {}),
+          database.connect(role, (client) => client.query(text), connectionTokens ? options : {}),
         );
         return state === "00000" ? accepted : state;
       },

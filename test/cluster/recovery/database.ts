@@ -12,6 +12,7 @@ import { cli } from "../../support/cli/in-process.ts";
 export const startDatabase = async (lab: Lab) => {
   let server = await startServer(lab);
   const created = await fencedDatabase(server);
+  await created.admin.query("create role app login");
   await created[Symbol.asyncDispose]();
   const { name } = created;
   const target = { host: "127.0.0.1", port: server.port };

@@ -94,7 +94,7 @@ const databaseProcedures: Record<string, (scene: Scene, database: MovableDatabas
   async "in-place"({ runOldWorkers, sendRequests }, database) {
     const load = await database.dumpInPlace();
     await runOldWorkers();
-    await database.withLoginsBlocked(["worker", "issuer"], async () => {
+    await database.withLoginsBlocked(["worker", "app", "issuer"], async () => {
       await load();
       await sendRequests();
     });

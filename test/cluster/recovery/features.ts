@@ -1,4 +1,4 @@
-/** The rows of the recovery table: every combination of the features below. */
+/** The rows of the recovery table: the combinations of the features below. */
 
 const boundaries = [
   "no boundary",
@@ -16,6 +16,8 @@ export interface Feature {
   store: (typeof stores)[number];
   keyed: boolean;
   connectionTokens: boolean;
+  /** No table is guarded: the role that owns the table presents the token at the start of each transaction. */
+  transactions?: true;
   /**
    * With a task, the old holder stalls in the middle of an attempt. Without one, it releases its lease before the event,
    * and a key's Lease is removed, so that no Lease records its token.
@@ -25,7 +27,7 @@ export interface Feature {
 
 const both = [false, true];
 
-export const features: readonly Feature[] = boundaries.flatMap((boundary) =>
+const crossed: readonly Feature[] = boundaries.flatMap((boundary) =>
   stores.flatMap((store) =>
     both.flatMap((keyed) =>
       both.flatMap((connectionTokens) =>
@@ -34,6 +36,17 @@ export const features: readonly Feature[] = boundaries.flatMap((boundary) =>
     ),
   ),
 );
+
+/** Fenced transactions keep the same marks as guarded tables, so one database and one store are enough for them. */
+export const features: readonly Feature[] = [
+  ...crossed,
+  ...crossed
+    .filter(
+      ({ boundary, store, connectionTokens }) =>
+        boundary === "PostgreSQL" && store === "Status" && !connectionTokens,
+    )
+    .map((feature): Feature => ({ ...feature, transactions: true })),
+];
 
 export const hasTable = ({ boundary }: Feature): boolean => boundary.startsWith("PostgreSQL");
 
@@ -46,7 +59,21 @@ export const whyUnsupported = (feature: Feature): string | undefined => {
   return undefined;
 };
 
-export const describeFeature = ({ boundary, store, keyed, connectionTokens, task }: Feature): string =>
-  [boundary, `store ${store}`, keyed && "keys", connectionTokens && "connection tokens", task && "task"]
+export const describeFeature = ({
+  boundary,
+  store,
+  keyed,
+  connectionTokens,
+  transactions,
+  task,
+}: Feature): string =>
+  [
+    boundary,
+    `store ${store}`,
+    keyed && "keys",
+    connectionTokens && "connection tokens",
+    transactions && "fenced transactions",
+    task && "task",
+  ]
     .filter(Boolean)
     .join(", ");

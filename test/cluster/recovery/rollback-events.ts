@@ -39,23 +39,25 @@ const upgrade = async ({ replicas, installChart }: Site): Promise<void> => {
 const toEarlier = planRollback("158f451", { unknownValue: "guardedKinds", config: { s3: undefined } });
 
 export const rollbackEvents: readonly RecoveryEvent[] = [
-  // These releases have every feature of the table, so the work finishes under them.
-  ...Object.entries({ rollback: "388092f", "rollback-previous": "3850b29e" }).map(
-    ([name, commit]): RecoveryEvent => {
-      const release = planRollback(commit);
-      return {
-        name,
-        prepare: release.prepare,
-        async run(scene) {
-          await release.rollBack(scene);
-          await scene.awaitWorkers(() => true);
-          await upgrade(scene.site);
-        },
-      };
-    },
-  ),
+  // These releases have every feature of the table except fenced transactions, whose work finishes after the upgrade.
+  ...Object.entries({
+    rollback: "388092f",
+    "rollback-previous": "3850b29e",
+    "rollback-latest": "45b9972f",
+  }).map(([name, commit]): RecoveryEvent => {
+    const release = planRollback(commit);
+    return {
+      name,
+      prepare: release.prepare,
+      async run(scene) {
+        await release.rollBack(scene);
+        await scene.awaitWorkers(({ transactions }) => !transactions);
+        await upgrade(scene.site);
+      },
+    };
+  }),
   {
-    // The CRDs of this release remove the fields of keys, connection tokens and two boundary types.
+    // The CRDs of this release remove the fields of keys, connection tokens, fenced transactions and two boundary types.
     // Work that uses them finishes after the upgrade.
     name: "rollback-pruning",
     prepare: toEarlier.prepare,
@@ -64,8 +66,8 @@ export const rollbackEvents: readonly RecoveryEvent[] = [
     async run(scene) {
       await toEarlier.rollBack(scene);
       await scene.awaitWorkers(
-        ({ boundary, keyed, connectionTokens }) =>
-          !keyed && !connectionTokens && boundary !== "S3" && boundary !== "Kubernetes",
+        ({ boundary, keyed, connectionTokens, transactions }) =>
+          !keyed && !connectionTokens && !transactions && boundary !== "S3" && boundary !== "Kubernetes",
       );
       await upgrade(scene.site);
       await scene.sendRequests();
