@@ -70,6 +70,20 @@ describe("defaults", () => {
     });
   });
 
+  test.each([{}, { keys: {} }])(
+    "fenced transactions require only a Secret and a role, with %j",
+    async (more) => {
+      const postgresql = { secretRef: { name: "orders-db" }, transactionRoles: ["app"] };
+      await create({ ...more, boundary: { type: "PostgreSQL", postgresql } });
+      expect((await read()).spec.boundary.postgresql).toEqual({
+        secretRef: { name: "orders-db", key: "url" },
+        manage: false,
+        mode: "Hold",
+        transactionRoles: ["app"],
+      });
+    },
+  );
+
   test("a Gateway boundary requires only an upstream", async () => {
     await create({
       boundary: { type: "Gateway", gateway: { upstream: "https://payments.internal.example" } },
@@ -84,6 +98,7 @@ describe("defaults", () => {
 const table = { name: "orders" };
 const login = { name: "orders-db" };
 const postgresql = { secretRef: login, tables: [table] };
+const transactions = { secretRef: login, transactionRoles: ["app"] };
 
 describe("rejected on create", () => {
   test.each<[string, object, string]>([
@@ -149,6 +164,28 @@ describe("rejected on create", () => {
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, tables: [] } } },
       "spec.boundary.postgresql.tables in body should have at least 1 items",
     ],
+    [
+      "neither tables nor transaction roles",
+      { boundary: { type: "PostgreSQL", postgresql: { secretRef: login } } },
+      /postgresql\.tables: .*is required: list the tables to guard, or set transactionRoles/,
+    ],
+    [
+      "no transaction role",
+      { boundary: { type: "PostgreSQL", postgresql: { ...transactions, transactionRoles: [] } } },
+      "spec.boundary.postgresql.transactionRoles in body should have at least 1 items",
+    ],
+    [
+      "transaction roles with advance OnFirstWrite",
+      { boundary: { type: "PostgreSQL", advance: "OnFirstWrite", postgresql: transactions } },
+      /postgresql\.transactionRoles: .*requires advance OnGrant/,
+    ],
+    ...[{ roles: ["a"] }, { enforcement: "Audit" }, { connectionTokens: true }].map(
+      (field): [string, object, RegExp] => [
+        `${JSON.stringify(field)} without tables`,
+        { boundary: { type: "PostgreSQL", postgresql: { ...transactions, ...field } } },
+        /postgresql\.tables: .*is required with roles, enforcement or connectionTokens/,
+      ],
+    ),
     [
       "a duplicate table",
       { boundary: { type: "PostgreSQL", postgresql: { ...postgresql, tables: [table, table] } } },

@@ -5,6 +5,7 @@ import { borrowInstalled } from "../../support/fenceline/borrow.ts";
 import { heldBy } from "../../support/fenceline/caller.ts";
 import { stateOf } from "../../support/postgres/world.ts";
 import { startPrometheus } from "../../support/prometheus.ts";
+import { createApplication } from "./application.ts";
 import { currentController, startWorld, type World } from "./support.ts";
 
 let world: World;
@@ -161,5 +162,70 @@ describe("a resource behind PostgreSQL", () => {
     expect(await prometheus.firing()).not.toContain("FencelineRefusalsRise");
     for (let write = 0; write < 12; write += 1) expect(await world.write(guarded, "1", "late")).toBe("FNC01");
     await expect.poll(() => prometheus.firing(), soon).toContain("FencelineRefusalsRise");
+  });
+});
+
+describe("a resource with fenced transactions", { timeout: 120_000 }, () => {
+  it("is Transactional without tables, becomes Fenced under the same holder, and reports the downgrade", async () => {
+    const app = await createApplication(world);
+    const resource = `${app.namespace}/orders` as const;
+    const transactionRoles = [app.role];
+    const lease = { durationSeconds: 600, outageToleranceSeconds: 300 };
+    const apply = (postgresql: object) => app.apply("orders", postgresql, { lease });
+    const listChanges = async () =>
+      (await world.events(resource)).filter((note) => note.startsWith("GuaranteeChanged: the guarantee is"));
+
+    await apply({ transactionRoles });
+    await app.untilGuarantee(resource, "Transactional");
+    expect(await app.countTriggers()).toEqual({ triggers: 0, eventTriggers: 0 });
+    const caller = await world.caller(app.namespace);
+    const old = heldBy(await caller.acquire(resource));
+    expect(await app.write(resource, old)).toBe("00000");
+    await caller.release(resource, old);
+    const granted = await caller.acquire(resource, { waitMs: 10_000 });
+    expect(granted.body).toMatchObject({ guarantee: "Transactional", advanced: true });
+    expect(granted.body).not.toHaveProperty("outageToleranceMs");
+    const held = heldBy(granted);
+    const writeEach = async (role?: string) => ({
+      held: await app.write(resource, held, { role }),
+      stale: await app.write(resource, old, { role }),
+      missing: await app.write(resource, undefined, { role }),
+    });
+    const transactional = { held: "00000", stale: "FNC01", missing: "00000" };
+    expect(await writeEach()).toEqual(transactional);
+    await expect
+      .poll(async () => (await world.status(resource)).boundary?.evidence?.presented, soon)
+      .toBeGreaterThan(0);
+    await expect.poll(listChanges, soon).toContainEqual(expect.stringContaining("is Transactional"));
+    const earlier = await listChanges();
+
+    await app.sql("grant insert on orders to worker; grant usage on orders_id_seq to worker");
+    const tables = { tables: [{ name: "orders" }], roles: ["worker"] };
+    await apply({ transactionRoles, ...tables, enforcement: "Audit" });
+    await app.untilGuarantee(resource, "Transactional");
+    expect((await app.countTriggers()).triggers).toBeGreaterThan(0);
+    expect(await writeEach()).toEqual(transactional);
+    expect(await writeEach("worker")).toEqual(transactional);
+    expect((await caller.renew(resource, held)).body).not.toHaveProperty("outageToleranceMs");
+
+    await apply(tables);
+    await app.untilGuarantee(resource, "Fenced");
+    expect(await writeEach("worker")).toEqual({ ...transactional, missing: "FNC02" });
+    expect(await app.write(resource, held)).toBe("42501");
+    expect((await caller.renew(resource, held)).body).toMatchObject({ outageToleranceMs: 300_000 });
+
+    await expect(apply({})).rejects.toThrow("list the tables to guard, or set transactionRoles");
+    await apply({ transactionRoles });
+    await app.untilGuarantee(resource, "Transactional");
+    expect(await writeEach()).toEqual(transactional);
+    const renewed = await caller.renew(resource, held);
+    expect(renewed.status).toBe(200);
+    expect(renewed.body).not.toHaveProperty("outageToleranceMs");
+    await expect
+      .poll(async () => (await listChanges()).filter((note) => !earlier.includes(note)).toSorted(), soon)
+      .toEqual([
+        expect.stringContaining("the guarantee is Fenced"),
+        expect.stringContaining("the guarantee is Transactional, down from Fenced"),
+      ]);
   });
 });
