@@ -66,6 +66,7 @@ test.each(isLongRun ? ["158f451", "dc53770"] : ["158f451"])(
     const applied: Manifest[] = [
       resource("orders", { lease, keys: {}, boundary: guard(keyedTable.table, { keyColumn: "id" }, {}) }),
       resource("plain", {}),
+      resource("transactions", { boundary: guard("", {}, { tables: undefined, transactionRoles: ["app"] }) }),
       resource("bucket", { boundary: { type: "S3", s3: bucket } }),
     ];
     const created: Manifest[] = [
@@ -88,13 +89,15 @@ test.each(isLongRun ? ["158f451", "dc53770"] : ["158f451"])(
       buildSecret(namespace, "owner", world.server.url("postgres", world.db.name)),
       ...secretReaderRbac(namespace, "db", "owner"),
     );
+    await world.sql("do $$ begin create role app login; exception when duplicate_object then end $$");
     await applyAll();
-    const [orders, audited, tenants] = [
+    const [orders, audited, tenants, transactions] = [
       `${namespace}/orders`,
       `${namespace}/audited`,
       `${namespace}/tenants`,
+      `${namespace}/transactions`,
     ] as const;
-    for (const each of [orders, audited, tenants]) await expectReady(each, "Ready");
+    for (const each of [orders, audited, tenants, transactions]) await expectReady(each, "Ready");
     const specs = await readSpecs(cluster, ...all);
     const held = heldBy(await (await world.caller(namespace)).acquire(orders, { key: "1" }));
     const binding = (await fetchLease(cluster, orders)).metadata.annotations;
@@ -115,7 +118,7 @@ test.each(isLongRun ? ["158f451", "dc53770"] : ["158f451"])(
     await world.startController();
     const caller = await world.caller(namespace);
 
-    for (const each of [orders, audited, tenants, `${namespace}/bucket` as const])
+    for (const each of [orders, audited, tenants, transactions, `${namespace}/bucket` as const])
       await expectReady(each, "FieldsLost");
     const losses = (await checkFields(cluster, namespace)).map(({ result, message }) =>
       [result, ...(/\/(\w+): .* removed (.*): apply/.exec(message)?.slice(1) ?? [])].join(" "),
@@ -128,6 +131,7 @@ test.each(isLongRun ? ["158f451", "dc53770"] : ["158f451"])(
       "error bucket spec.boundary.s3",
       `error orders spec.keys, ${section}.tables.*.keyColumn`,
       "error tenants spec.keys",
+      `error transactions ${section}.transactionRoles`,
       ...(hasTaskCrd
         ? ["warning import spec.onInterruptedExit", "error keyed spec.key, spec.ttlSecondsAfterFinished"]
         : []),
@@ -141,6 +145,7 @@ test.each(isLongRun ? ["158f451", "dc53770"] : ["158f451"])(
       [orders, { key: "2" }],
       [tenants, {}],
       [audited, {}],
+      [transactions, {}],
     ] as const)
       expect((await caller.acquire(name, body)).body).toMatchObject(notReady);
     const attempt = heldBy(await caller.acquire(`${namespace}/plain`));
@@ -160,7 +165,7 @@ test.each(isLongRun ? ["158f451", "dc53770"] : ["158f451"])(
 
     await applyAll();
     expect(await readSpecs(cluster, ...all)).toEqual(specs);
-    for (const each of [orders, audited, tenants]) await expectReady(each, "Ready");
+    for (const each of [orders, audited, tenants, transactions]) await expectReady(each, "Ready");
     expect(await checkFields(cluster, namespace)).toEqual([]);
     expect(await writeWithoutToken()).toBe("00000");
     expect((await caller.acquire(orders, { key: "1" })).body).toMatchObject({ code: "busy" });

@@ -248,6 +248,7 @@ export const levels: readonly Level[] = [
       "test/cluster/upgrade/image-repository.test.ts",
       "test/cluster/upgrade/narrow-account.test.ts",
       "test/cluster/upgrade/on-demand.test.ts",
+      "test/cluster/upgrade/transactions.test.ts",
       "test/cluster/webhook/rotation.test.ts",
     ],
     startFirst: [

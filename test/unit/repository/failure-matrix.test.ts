@@ -21,7 +21,7 @@ const citations = evidence.flatMap((entry) => {
 });
 
 test("has one row for every scenario and requirement", () => {
-  const expected = Object.entries({ FM: 101, S1: 73, S2: 64 }).flatMap(([prefix, length]) =>
+  const expected = Object.entries({ FM: 104, S1: 73, S2: 64 }).flatMap(([prefix, length]) =>
     Array.from({ length }, (_, index) => `${prefix}-${String(index + 1).padStart(2, "0")}`),
   );
   expect(rows.map(([, id]) => id)).toEqual(expected);
