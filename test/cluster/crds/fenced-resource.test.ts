@@ -167,7 +167,7 @@ describe("rejected on create", () => {
     [
       "neither tables nor transaction roles",
       { boundary: { type: "PostgreSQL", postgresql: { secretRef: login } } },
-      /postgresql\.tables: .*is required: list the tables to guard, or set transactionRoles/,
+      "is required: list the tables to guard, or set transactionRoles",
     ],
     [
       "no transaction role",
@@ -177,13 +177,13 @@ describe("rejected on create", () => {
     [
       "transaction roles with advance OnFirstWrite",
       { boundary: { type: "PostgreSQL", advance: "OnFirstWrite", postgresql: transactions } },
-      /postgresql\.transactionRoles: .*requires advance OnGrant/,
+      "requires advance OnGrant: change that field, or remove this one",
     ],
     ...[{ roles: ["a"] }, { enforcement: "Audit" }, { connectionTokens: true }].map(
-      (field): [string, object, RegExp] => [
+      (field): [string, object, string] => [
         `${JSON.stringify(field)} without tables`,
         { boundary: { type: "PostgreSQL", postgresql: { ...transactions, ...field } } },
-        /postgresql\.tables: .*is required with roles, enforcement or connectionTokens/,
+        "is required with roles, enforcement or connectionTokens",
       ],
     ),
     [
