@@ -214,6 +214,9 @@ describe("a resource with fenced transactions", { timeout: 120_000 }, () => {
     expect(await app.write(resource, held)).toBe("42501");
     expect((await caller.renew(resource, held)).body).toMatchObject({ outageToleranceMs: 300_000 });
 
+    // The next event would replace this one if it were still unwritten.
+    await expect.poll(listChanges, soon).toContainEqual(expect.stringContaining("is Fenced"));
+
     await expect(apply({})).rejects.toThrow("list the tables to guard, or set transactionRoles");
     await apply({ transactionRoles });
     await app.untilGuarantee(resource, "Transactional");
